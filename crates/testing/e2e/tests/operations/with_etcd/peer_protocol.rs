@@ -12,7 +12,7 @@ use peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
 };
 use proto::etcdserverpb::Member;
-use raft::{CAMPAIGN_TRANSFER, Entry, Message, MessageKind};
+use raft::{CAMPAIGN_TRANSFER, Entry, Index, MemberId, Message, MessageKind, Term};
 use sha1::{Digest, Sha1};
 use testkit::{Cluster, STABLE, http1, in_time};
 use tokio::net::TcpListener;
@@ -30,20 +30,20 @@ fn id_of(parts: &[&[u8]]) -> u64 {
     hash[..8].iter().fold(0, |id, byte| id << 8 | u64::from(*byte))
 }
 
-fn member_id(peer_url: &str) -> u64 {
-    id_of(&[peer_url.as_bytes(), TOKEN.as_bytes()])
+fn member_id(peer_url: &str) -> MemberId {
+    MemberId(id_of(&[peer_url.as_bytes(), TOKEN.as_bytes()]))
 }
 
-fn cluster_id(mut members: Vec<u64>) -> u64 {
+fn cluster_id(mut members: Vec<MemberId>) -> u64 {
     members.sort_unstable();
-    let bytes: Vec<u8> = members.iter().flat_map(|id| id.to_be_bytes()).collect();
+    let bytes: Vec<u8> = members.iter().flat_map(|id| id.0.to_be_bytes()).collect();
     id_of(&[&bytes])
 }
 
 #[allow(clippy::large_enum_variant, reason = "few, and short-lived")]
 enum Event {
     Delivered(Message),
-    Snapshot(u64, Vec<u8>),
+    Snapshot(Index, Vec<u8>),
 }
 
 struct MockLocal {
@@ -51,7 +51,7 @@ struct MockLocal {
     members: Vec<Member>,
 }
 
-struct Sink(u64, Vec<u8>, mpsc::UnboundedSender<Event>);
+struct Sink(Index, Vec<u8>, mpsc::UnboundedSender<Event>);
 
 impl SnapshotSink for Sink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -67,21 +67,21 @@ impl Local for MockLocal {
     fn deliver(&self, message: Message) {
         let _ = self.events.send(Event::Delivered(message));
     }
-    fn unreachable(&self, _: u64) {}
-    fn snapshot_sent(&self, _: u64, _: bool) {}
-    fn removed(&self, _by: u64) {}
+    fn unreachable(&self, _: MemberId) {}
+    fn snapshot_sent(&self, _: MemberId, _: raft::SnapshotOutcome) {}
+    fn removed(&self, _by: MemberId) {}
     fn has_run(&self, _: &str, _: store::roster::Member) {}
     fn snapshot(&self) -> io::Result<SnapshotBody> {
         Err(io::Error::other("the mock has no state"))
     }
-    fn receive_snapshot(&self, index: u64, _: bytes::Bytes) -> io::Result<Box<dyn SnapshotSink>> {
+    fn receive_snapshot(&self, index: Index, _: bytes::Bytes) -> io::Result<Box<dyn SnapshotSink>> {
         Ok(Box::new(Sink(index, Vec::new(), self.events.clone())))
     }
-    fn discard_snapshot(&self, _: u64) {}
+    fn discard_snapshot(&self, _: Index) {}
     fn members(&self) -> Vec<Member> {
         self.members.clone()
     }
-    fn is_removed(&self, _: u64) -> bool {
+    fn is_removed(&self, _: MemberId) -> bool {
         false
     }
     fn cluster_version(&self) -> Option<String> {
@@ -90,7 +90,7 @@ impl Local for MockLocal {
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, String>> {
         Box::pin(std::future::ready(Ok(false)))
     }
-    fn promote(&self, _: u64, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
+    fn promote(&self, _: MemberId, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
         Box::pin(std::future::ready(Err(PromoteError::NotFound)))
     }
     fn hash_kv(&self, _: i64) -> Result<HashKv, String> {
@@ -121,17 +121,17 @@ async fn post(cluster: &Cluster, path: &str, body: &str) -> serde_json::Value {
 
 /// The mock member: a follower that accepts everything. A test can also make it lead.
 struct Ours {
-    id: u64,
-    real: u64,
+    id: MemberId,
+    real: MemberId,
     peers: Peers,
     events: mpsc::UnboundedReceiver<Event>,
     log: Vec<Entry>,
     /// The last snapshot received, with its index.
-    stored: Option<(u64, Vec<u8>)>,
+    stored: Option<(Index, Vec<u8>)>,
 }
 
 impl Ours {
-    fn send(&self, mut message: Message, term: u64) {
+    fn send(&self, mut message: Message, term: Term) {
         (message.to, message.from, message.term) = (self.real, self.id, term);
         self.peers.send(std::iter::once(message));
     }
@@ -148,17 +148,18 @@ impl Ours {
             };
             assert_eq!((message.from, message.to), (self.real, self.id));
             let mut answer = match message.kind {
-                MessageKind::PreVote => Message::new(MessageKind::PreVoteResp, 0),
-                MessageKind::Vote => Message::new(MessageKind::VoteResp, 0),
-                MessageKind::Heartbeat => Message::new(MessageKind::HeartbeatResp, 0),
-                MessageKind::App => Message::new(MessageKind::AppResp, 0),
+                MessageKind::PreVote => Message::new(MessageKind::PreVoteResp, MemberId::NONE),
+                MessageKind::Vote => Message::new(MessageKind::VoteResp, MemberId::NONE),
+                MessageKind::Heartbeat => Message::new(MessageKind::HeartbeatResp, MemberId::NONE),
+                MessageKind::App => Message::new(MessageKind::AppResp, MemberId::NONE),
                 _ => return message,
             };
             answer.context = message.context.clone();
-            if message.kind == MessageKind::App && message.index > self.log.len() as u64 {
-                (answer.reject, answer.index, answer.reject_hint) = (true, message.index, self.log.len() as u64);
+            let last = Index(self.log.len() as u64);
+            if message.kind == MessageKind::App && message.index > last {
+                (answer.reject, answer.index, answer.reject_hint) = (true, message.index, last);
             } else if message.kind == MessageKind::App {
-                self.log.truncate(message.index as usize);
+                self.log.truncate(message.index.0 as usize);
                 self.log.extend(message.entries.iter().cloned());
                 answer.index = message.index + message.entries.len() as u64;
             }
@@ -186,7 +187,14 @@ impl Ours {
 }
 
 /// Starts the peer transport of the mock member on this listener.
-fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &str, members: Vec<Member>) -> Ours {
+fn ours(
+    listener: TcpListener,
+    id: MemberId,
+    real: MemberId,
+    cluster_id: u64,
+    real_url: &str,
+    members: Vec<Member>,
+) -> Ours {
     let (events, receiver) = mpsc::unbounded_channel();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
     let identity = Identity { member_id: id, cluster_id, peer_urls: vec![our_url] };
@@ -201,8 +209,8 @@ fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &s
 /// Starts a new cluster of etcd and the mock.
 async fn begin() -> (Cluster, Ours) {
     // etcd derives these ids from its default peer URL. The rest depends on computing the same ones.
-    assert_eq!(member_id("http://localhost:2380"), 0x8e9e_05c5_2164_694d);
-    assert_eq!(cluster_id(vec![0x8e9e_05c5_2164_694d]), 0xcdf8_1819_4e3a_8c32);
+    assert_eq!(member_id("http://localhost:2380"), MemberId(0x8e9e_05c5_2164_694d));
+    assert_eq!(cluster_id(vec![MemberId(0x8e9e_05c5_2164_694d)]), 0xcdf8_1819_4e3a_8c32);
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
@@ -210,10 +218,11 @@ async fn begin() -> (Cluster, Ours) {
     let real_url = etcd.members[0].peer_url();
     let (id, real) = (member_id(&our_url), member_id(&real_url));
     let members = [(id, &our_url), (real, &real_url)];
-    let members = members.map(|(id, url)| Member { id, peer_urls: vec![url.clone()], ..Member::default() }).to_vec();
+    let members =
+        members.map(|(id, url)| Member { id: id.0, peer_urls: vec![url.clone()], ..Member::default() }).to_vec();
     let mut ours = ours(listener, id, real, cluster_id(vec![id, real]), &real_url, members);
     // A new cluster's log begins with one entry per member, in term 1.
-    ours.log = (1..=2).map(|index| Entry { term: 1, index, ..Entry::default() }).collect();
+    ours.log = (1..=2).map(Index).map(|index| Entry { term: Term(1), index, ..Entry::default() }).collect();
     let pairs = format!("{},ours={our_url}", etcd.members[0].pair());
     etcd.members[0].flags(&["--initial-cluster", &pairs]);
     etcd.start_all();
@@ -221,8 +230,10 @@ async fn begin() -> (Cluster, Ours) {
 }
 
 /// Follows until etcd leads and has committed something in its term. Returns the term.
-async fn elect(ours: &mut Ours) -> u64 {
-    ours.follow_until("etcd to lead", |message| message.kind == MessageKind::App && message.commit > 2).await.term
+async fn elect(ours: &mut Ours) -> Term {
+    ours.follow_until("etcd to lead", |message| message.kind == MessageKind::App && message.commit > Index(2))
+        .await
+        .term
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -244,9 +255,9 @@ async fn etcd_follows_us_and_accepts_our_appends() {
     // Campaign as in a leadership transfer, so that etcd steps down. While it still appends entries, our log may be
     // shorter. It then rejects the vote and is elected again, and we retry.
     let (term, last) = testkit::until("etcd grants its vote", async || {
-        let term = elect(&mut ours).await + 1;
+        let term = elect(&mut ours).await.next();
         let last = ours.log.last().unwrap().clone();
-        let mut vote = Message::new(MessageKind::Vote, 0);
+        let mut vote = Message::new(MessageKind::Vote, MemberId::NONE);
         (vote.index, vote.log_term, vote.context) = (last.index, last.term, Bytes::from_static(CAMPAIGN_TRANSFER));
         ours.send(vote, term);
         let is_outcome = |message: &Message| match message.kind {
@@ -262,7 +273,7 @@ async fn etcd_follows_us_and_accepts_our_appends() {
     let mut next = last.index + 1;
     let mut previous = last.term;
     for sizes in [vec![0], vec![0, 0], vec![], vec![300_000], vec![0]] {
-        let mut append = Message::new(MessageKind::App, 0);
+        let mut append = Message::new(MessageKind::App, MemberId::NONE);
         (append.index, append.log_term) = (next - 1, previous);
         // Never committed, so etcd never decodes them.
         append.entries = sizes
@@ -283,7 +294,7 @@ async fn etcd_follows_us_and_accepts_our_appends() {
         let answer = ours.follow_until("the response to an append", is_answer).await;
         assert_eq!((answer.reject, answer.term, answer.index), (false, term, expected));
     }
-    let mut heartbeat = Message::new(MessageKind::Heartbeat, 0);
+    let mut heartbeat = Message::new(MessageKind::Heartbeat, MemberId::NONE);
     heartbeat.context = Bytes::from_static(b"a round");
     ours.send(heartbeat, term);
     let answer = ours.follow_until("the response to a heartbeat", |message| message.kind == MessageKind::HeartbeatResp);
@@ -303,7 +314,7 @@ async fn etcd_sends_us_a_snapshot() {
     }
     let added = post(&etcd, "/v3/cluster/member/add", &format!(r#"{{"peerURLs":["{our_url}"]}}"#)).await;
     let number = |digits: &serde_json::Value| -> u64 { digits.as_str().expect("an id").parse().expect("a number") };
-    let (cluster, id) = (number(&added["header"]["cluster_id"]), number(&added["member"]["ID"]));
+    let (cluster, id) = (number(&added["header"]["cluster_id"]), MemberId(number(&added["member"]["ID"])));
     let real = member_id(&real_url);
     assert_eq!(cluster, cluster_id(vec![real]));
     etcd.kill_all();
@@ -312,7 +323,7 @@ async fn etcd_sends_us_a_snapshot() {
     let mut ours = ours(listener, id, real, cluster, &real_url, Vec::new());
     let snap = ours.follow_until("a snapshot", |message| message.kind == MessageKind::Snap).await;
     let meta = snap.snapshot.expect("a snapshot message has one").meta;
-    assert!(meta.index > 10 && meta.conf_state.voters.contains(&id), "{meta:?}");
+    assert!(meta.index > Index(10) && meta.conf_state.voters.contains(&id), "{meta:?}");
     let (index, body) = ours.stored.take().expect("the state came before the message");
     assert_eq!(index, meta.index);
     // bbolt's magic number follows the first page header. The file consists of whole pages and contains the key.
@@ -321,10 +332,10 @@ async fn etcd_sends_us_a_snapshot() {
     assert!(body.windows(11).any(|part| part == b"key-of-etcd"));
 
     // After the snapshot is acknowledged, etcd sends the following entries.
-    let mut answer = Message::new(MessageKind::AppResp, 0);
+    let mut answer = Message::new(MessageKind::AppResp, MemberId::NONE);
     answer.index = index;
     ours.send(answer, snap.term);
-    ours.log = (1..=index).map(|index| Entry { index, ..Entry::default() }).collect();
+    ours.log = Index(1).through(index).map(|index| Entry { index, ..Entry::default() }).collect();
     let is_next = |message: &Message| message.kind == MessageKind::App && message.index == index;
     let append = ours.follow_until("the entries after the snapshot", is_next).await;
     assert_eq!((append.log_term, append.entries.first().map(|entry| entry.index)), (meta.term, Some(index + 1)));

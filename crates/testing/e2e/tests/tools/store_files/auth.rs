@@ -149,7 +149,7 @@ fn auth_entries_are_applied_as_in_etcd() {
     }
 
     let mut installed = new_store();
-    installed.import(&saved[..], Default::default(), 1).unwrap();
+    installed.import(&saved[..], Default::default(), store::Term(1)).unwrap();
     let theirs = pairs(&saved);
     for ours in [pairs(&image_of(&store)), pairs(&image_of(&installed))] {
         for bucket in ["auth", "authRoles", "authUsers", "key", "lease"] {

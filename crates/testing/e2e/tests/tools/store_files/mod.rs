@@ -12,8 +12,8 @@ use proto::{raftpb, walpb};
 use serde_json::{Value, json};
 use store::hash::KvHash;
 use store::roster::Member;
-use store::snapshot::{Metadata, Plan, Reader, hash};
-use store::{Entry, EntryKind, Record, Settings, Store};
+use store::snapshot::{Metadata, Plan, Reader, RowSize, hash};
+use store::{Entry, EntryKind, Index, Record, Settings, Store, Term};
 use testkit::{command, etcd_3_5};
 
 use crate::support::Etcd;
@@ -84,7 +84,11 @@ fn hash_kv(metadata: &Metadata, rows: &[Record], revision: i64) -> u32 {
 
 fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
     let stream = || rows.iter().cloned().map(Ok);
-    let plan = Plan::new(metadata.clone(), rows.iter().map(|row| (row.tombstone, row.kv.len()))).unwrap();
+    let plan = Plan::new(
+        metadata.clone(),
+        rows.iter().map(|row| RowSize { is_deletion: row.tombstone, kv_bytes: row.kv.len() }),
+    )
+    .unwrap();
     let mut bytes = Vec::new();
     let mut sink = |piece: &[u8]| {
         bytes.extend_from_slice(piece);
@@ -194,13 +198,13 @@ fn committed(etcd: &Etcd) -> Vec<Entry> {
                     raftpb::EntryType::EntryConfChangeV2 => EntryKind::ConfChangeV2,
                 };
                 let raftpb::Entry { index, term, data, .. } = entry;
-                entries.insert(index, Entry { index, term, kind, data });
+                entries.insert(index, Entry { index: Index(index), term: Term(term), kind, data });
             }
             3 => commit = raftpb::HardState::decode(record.data).unwrap().commit,
             _ => {}
         }
     }
-    entries.into_values().filter(|entry| entry.index <= commit).collect()
+    entries.into_values().filter(|entry| entry.index <= Index(commit)).collect()
 }
 
 /// Runs commands of every kind, including refused ones. Leaves an alarm active and the store compacted at a put.
