@@ -3,11 +3,12 @@
 use std::time::{Duration, SystemTime};
 
 use quorate_client::authpb::Permission;
-use quorate_client::{self as new, Bytes, etcdserverpb as pb, quoratepb};
+use quorate_client::{self as new, Bytes, etcdserverpb as pb};
 
 use crate::config::{Config, Credentials, Tls};
 use crate::error::{Result, Trouble};
 use crate::forward::forward;
+use crate::quoratepb;
 
 forward! {
     /// See [`quorate_client::Client`]. The two convert into each other with `From`.
@@ -24,12 +25,12 @@ impl From<Client> for new::Client {
 impl Client {
     /// See [`quorate_client::Client::new`].
     pub fn new(config: Config) -> Result<Self> {
-        Ok(Self(new::Client::new(config.into())?))
+        new::Client::new(config.into()).map(Self).map_err(Into::into)
     }
 
     /// See [`quorate_client::Client::at`].
     pub fn at(&self, endpoint: &str) -> Result<Self> {
-        Ok(Self(self.0.at(endpoint)?))
+        self.0.at(endpoint).map(Self).map_err(Into::into)
     }
 
     /// See [`quorate_client::Client::to`].
@@ -38,22 +39,22 @@ impl Client {
         I: IntoIterator,
         I::Item: Into<String>,
     {
-        Ok(Self(self.0.to(endpoints)?))
+        self.0.to(endpoints).map(Self).map_err(Into::into)
     }
 
     /// See [`quorate_client::Client::to_members`].
     pub fn to_members(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Result<Self> {
-        Ok(Self(self.0.to_members(endpoints)?))
+        self.0.to_members(endpoints).map(Self).map_err(Into::into)
     }
 
     /// A client with the same settings for another cluster, with different TLS settings and credentials.
     pub fn elsewhere(&self, endpoints: Vec<String>, tls: Option<Tls>, user: Option<Credentials>) -> Result<Self> {
-        Ok(Self(self.0.elsewhere(endpoints, tls.map(Into::into), user.map(Into::into))?))
+        self.0.elsewhere(endpoints, tls.map(Into::into), user.map(Into::into)).map(Self).map_err(Into::into)
     }
 
     /// A client with the same settings and its own connections, which sends no password and no token.
     pub fn without_credentials(&self) -> Result<Self> {
-        Ok(Self(self.0.without_credentials()?))
+        self.0.without_credentials().map(Self).map_err(Into::into)
     }
 
     /// See [`quorate_client::Client::troubles`].

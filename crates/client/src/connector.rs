@@ -20,12 +20,14 @@ impl Connector {
     /// # Errors
     /// If the endpoint is malformed, or it needs TLS and the files cannot be used.
     pub fn new(endpoint: &str, tls: Option<&Tls>, timeout: Duration) -> Result<Connector> {
-        Ok(new::Connector::new(endpoint, tls.cloned().map(Into::into).as_ref(), timeout)?.into())
+        new::Connector::new(endpoint, tls.cloned().map(Into::into).as_ref(), timeout).map(Self).map_err(Into::into)
     }
 
     /// Connects and performs the TLS handshake, if any.
     pub async fn connect(&self) -> std::result::Result<Stream, ConnectError> {
-        Ok(self.0.connect().await?)
+        self.0.connect().await.map_err(|error| {
+            if error.is_tls() { ConnectError::Tls(error.to_string()) } else { ConnectError::Socket(error.to_string()) }
+        })
     }
 }
 
@@ -38,10 +40,4 @@ pub enum ConnectError {
     /// The TLS handshake failed.
     #[error("{0}")]
     Tls(String),
-}
-
-impl From<new::ConnectError> for ConnectError {
-    fn from(error: new::ConnectError) -> Self {
-        if error.is_tls() { Self::Tls(error.to_string()) } else { Self::Socket(error.to_string()) }
-    }
 }

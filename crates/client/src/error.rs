@@ -98,15 +98,19 @@ impl Error {
 }
 
 /// The source is dropped.
-impl From<new::Error> for Error {
-    fn from(error: new::Error) -> Self {
-        match error {
-            new::Error::Tls(_) => Error::Tls(error.to_string()),
+///
+/// `Error` must implement `From` for no other type. Only then does `async { call().await?; Ok(()) }.await?` compile
+/// without a type annotation.
+#[expect(clippy::from_over_into, reason = "`From` would break type inference")]
+impl Into<Error> for new::Error {
+    fn into(self) -> Error {
+        match self {
+            new::Error::Tls(_) => Error::Tls(self.to_string()),
             new::Error::Deadline { troubles, .. } => {
                 Error::Deadline { troubles: troubles.into_iter().map(Into::into).collect() }
             }
             new::Error::Status(status) => Error::Status(Status::new(status.code, status.message)),
-            _ => Error::Config(error.to_string()),
+            _ => Error::Config(self.to_string()),
         }
     }
 }

@@ -26,7 +26,7 @@ macro_rules! forward {
     ($type:ident, $receiver:ty; $(async fn $name:ident($($argument:ident: $input:ty),*) -> Result<$output:ty>;)+) => {
         forward! { @impl $type $(
             pub async fn $name(self: $receiver, $($argument: $input),*) -> $crate::error::Result<$output> {
-                Ok(self.0.$name($($argument),*).await?.into())
+                self.0.$name($($argument),*).await.map(Into::into).map_err(Into::into)
             }
         )+ }
     };

@@ -4,13 +4,13 @@
 //! This crate keeps existing programs compiling. It only converts types and forwards calls, and must never have
 //! behaviour of its own.
 //!
-//! A program can move one part at a time. [`Client`] and [`Error`] convert in both directions, and a converted client
-//! keeps its connections:
+//! A program can move one part at a time. [`Client`] and [`Error`] convert in both directions with `into`, and a
+//! converted client keeps its connections:
 //!
 //! ```no_run
 //! # async fn example(old: client::Client) -> client::Result<()> {
 //! let new = quorate_client::Client::from(old.clone());
-//! new.kv().put("greeting", "hello").await?;
+//! new.kv().put("greeting", "hello").await.map_err(Into::into)?;
 //! let old = client::Client::from(new);
 //! # Ok(())
 //! # }
@@ -22,6 +22,7 @@ mod connector;
 mod error;
 mod forward;
 mod kv;
+pub mod quoratepb;
 pub mod relay;
 mod session;
 mod streams;
@@ -33,7 +34,7 @@ pub use error::{Error, Result, Status, Trouble};
 pub use kv::{Kv, Txn};
 pub use quorate_client::{
     API_VERSION, Bytes, COMPACTED, Code, Compare, CompareResult, ErrorKind, Event, EventType, FUTURE_REVISION,
-    KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, KeyValue, Op, Turn, TxnOutcome, authpb, etcdserverpb, mvccpb, quoratepb,
+    KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, KeyValue, Op, Turn, TxnOutcome, authpb, etcdserverpb, mvccpb,
 };
 pub use session::{Election, Leadership, MutexGuard, Session, Waiter};
 pub use streams::{Events, KeepAlive, Listing, Observer, Snapshot, WatchStream, Watcher};

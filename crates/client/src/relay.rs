@@ -26,7 +26,7 @@ impl Client {
         first: Bytes,
         has_more: bool,
     ) -> Result<(Option<Requests>, Responses)> {
-        let (requests, responses) = self.0.relay_stream(call, first, has_more).await?;
+        let (requests, responses) = self.0.relay_stream(call, first, has_more).await.map_err(Into::into)?;
         Ok((requests, responses.into()))
     }
 
@@ -38,7 +38,7 @@ impl Client {
         first: Bytes,
         has_more: bool,
     ) -> Result<(Option<Requests>, Responses)> {
-        let (requests, responses) = self.0.relay_stream_on(route, call, first, has_more).await?;
+        let (requests, responses) = self.0.relay_stream_on(route, call, first, has_more).await.map_err(Into::into)?;
         Ok((requests, responses.into()))
     }
 
@@ -50,7 +50,8 @@ impl Client {
         first: Bytes,
         overdue: Option<Destination>,
     ) -> Result<(Requests, Responses, Bytes)> {
-        let (requests, responses, response) = self.0.relay_stream_hedged(route, call, first, overdue).await?;
+        let (requests, responses, response) =
+            self.0.relay_stream_hedged(route, call, first, overdue).await.map_err(Into::into)?;
         Ok((requests, responses.into(), response))
     }
 }

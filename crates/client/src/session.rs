@@ -37,7 +37,7 @@ impl Session {
 
     /// See [`quorate_client::Session::try_lock`].
     pub async fn try_lock(&self, name: impl AsRef<[u8]>) -> Result<Option<MutexGuard>> {
-        Ok(self.0.try_lock(name).await?.map(MutexGuard))
+        Ok(self.0.try_lock(name).await.map_err(Into::into)?.map(MutexGuard))
     }
 }
 

@@ -30,7 +30,7 @@ forward! {
 impl Events {
     /// See [`quorate_client::Events::recv`].
     pub async fn next(&mut self) -> Result<Vec<Event>> {
-        Ok(self.0.recv().await?)
+        self.0.recv().await.map_err(Into::into)
     }
 }
 
@@ -42,7 +42,7 @@ forward! {
 impl Listing {
     /// See [`quorate_client::Listing::recv`].
     pub async fn next(&mut self) -> Result<Option<KeyValue>> {
-        Ok(self.0.recv().await?)
+        self.0.recv().await.map_err(Into::into)
     }
 
     /// See [`quorate_client::Listing::key_count`].
@@ -66,7 +66,7 @@ forward! {
 impl Watcher {
     /// See [`quorate_client::Watcher::recv`].
     pub async fn next(&mut self) -> Result<Option<WatchResponse>> {
-        Ok(self.0.recv().await?)
+        self.0.recv().await.map_err(Into::into)
     }
 
     /// See [`quorate_client::Watcher::cancellation`].
@@ -86,7 +86,7 @@ forward! {
 impl WatchStream {
     /// See [`quorate_client::WatchStream::recv`].
     pub async fn next(&mut self) -> Result<Option<WatchResponse>> {
-        Ok(self.0.recv().await?)
+        self.0.recv().await.map_err(Into::into)
     }
 }
 
@@ -104,7 +104,7 @@ forward! {
 impl Observer {
     /// See [`quorate_client::Observer::recv`].
     pub async fn next(&mut self) -> Result<KeyValue> {
-        Ok(self.0.recv().await?)
+        self.0.recv().await.map_err(Into::into)
     }
 }
 
@@ -118,7 +118,7 @@ forward! {
 impl KeepAlive {
     /// See [`quorate_client::KeepAlive::recv`].
     pub async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>> {
-        Ok(self.0.recv().await?)
+        self.0.recv().await.map_err(Into::into)
     }
 }
 
@@ -130,6 +130,6 @@ forward! {
 impl Snapshot {
     /// See [`quorate_client::Snapshot::recv`].
     pub async fn next(&mut self) -> Result<Option<SnapshotResponse>> {
-        Ok(self.0.recv().await?)
+        self.0.recv().await.map_err(Into::into)
     }
 }

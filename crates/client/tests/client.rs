@@ -1,19 +1,12 @@
 //! What programs rely on beyond the signatures. The crates in `testing` exercise the calls.
 
-use std::panic::{RefUnwindSafe, UnwindSafe};
+mod released_api;
+
 use std::time::Duration;
 
 use client::etcdserverpb::RangeRequest;
 use client::{Client, Code, Config, Credentials, Error, ErrorKind, Status, Tls, Trouble};
-
-#[test]
-fn auto_traits_are_kept() {
-    fn is_shared<T: Send + Sync + Unpin>() {}
-    fn is_unwind_safe<T: UnwindSafe + RefUnwindSafe>() {}
-    is_shared::<(Client, client::Session, client::Waiter, client::Events, client::Listing, client::Observer)>();
-    is_shared::<(client::Watcher, client::WatchStream, client::KeepAlive, client::Snapshot)>();
-    is_unwind_safe::<(Config, Error, client::ConnectError, client::Page, client::Turn)>();
-}
+use prost::Message;
 
 #[test]
 fn errors_print_as_before_and_survive_a_conversion() {
@@ -27,7 +20,8 @@ fn errors_print_as_before_and_survive_a_conversion() {
         (Error::Config("wrong".into()), ErrorKind::Config),
     ] {
         assert_eq!(error.kind(), kind);
-        assert_eq!(Error::from(quorate_client::Error::from(error.clone())), error);
+        let converted: Error = quorate_client::Error::from(error.clone()).into();
+        assert_eq!(converted, error);
     }
 }
 
@@ -59,4 +53,16 @@ async fn refusals_keep_their_variants() {
     let client = Client::new(Config::to(["127.0.0.1:1"])).unwrap();
     let listed = tokio::spawn(async move { client.list(RangeRequest { limit: 1, ..Default::default() }).await });
     assert!(matches!(listed.await.unwrap(), Err(Error::Config(_))));
+}
+
+#[test]
+fn a_survey_loses_only_the_newer_fields() {
+    use quorate_client::quoratepb as new;
+    let survey = |awaited| {
+        let observation = Some(new::Observation { id: 7, is_rotating: true, awaited, ..Default::default() });
+        let members = vec![new::MemberSurvey { lag: 3, observation, ..Default::default() }];
+        new::SurveyResponse { members, user: "root".into(), ..Default::default() }
+    };
+    let converted = client::quoratepb::SurveyResponse::from(survey(vec![8]));
+    assert_eq!(converted.encode_to_vec(), survey(vec![]).encode_to_vec());
 }

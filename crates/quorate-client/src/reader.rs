@@ -11,6 +11,7 @@ use std::{fmt, mem, panic};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use locks::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::error::{Code, Error, Result, Status};
@@ -60,7 +61,9 @@ impl<S: Source> Reader<S> {
             poller.wake();
         }
         if let State::Idle(source) = &mut self.state {
-            return source.step().await;
+            // The lock is never contended. It makes this future `Sync`, which the API of the crate `client` promises.
+            let step = Mutex::new(source.step());
+            return poll_fn(|context| step.lock().poll_unpin(context)).await;
         }
         poll_fn(|context| self.poll_step(context)).await
     }

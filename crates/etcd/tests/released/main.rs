@@ -7,6 +7,8 @@
 //! `users-and-roles.tar.gz` was written by the first build with authentication (data format 1). Its single member added,
 //! changed and deleted users and roles. It was restarted, granted a role, wrote a key, and was killed.
 
+mod api;
+
 use disk::OsDisk;
 use member::boot::{self, Opened, Start};
 use member::core::{Applied, Apply, Input, Outputs};

@@ -130,7 +130,7 @@ pub fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<Membe
 }
 
 async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, StartError> {
-    let cluster = discovered.map_or_else(|| config.new_cluster(&resolve), Ok);
+    let cluster = discovered.map_or_else(|| config.new_cluster_with(&resolve), Ok);
     let cluster = cluster.map_err(|error| with_cluster_hint(config, error))?;
     if let Some(record) = cluster.warning() {
         telemetry::logging::emit(&record);
@@ -211,7 +211,7 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
         let mut urls = member.peer_urls.clone();
         urls.sort();
         // A record has a host name, but the member may have been added with its address.
-        urls == wanted || (uses_srv(config) && config.is_advertised(&urls, &resolve))
+        urls == wanted || (uses_srv(config) && config.is_advertised_with(&urls, &resolve))
     });
     let advice =
         me.map_or_else(|| format!("; add this member first: {}", advice_to_add(config, &wanted)), |_| String::new());

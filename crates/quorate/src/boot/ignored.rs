@@ -27,7 +27,7 @@ pub fn records(config: &Config, me: MemberId, members: &[&Member], resolve: Reso
     }
     if is_given("initial-advertise-peer-urls")
         && let Some(me) = members.iter().find(|member| member.id == me)
-        && !config.is_advertised(&me.peer_urls, resolve)
+        && !config.is_advertised_with(&me.peer_urls, resolve)
     {
         let urls: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
         let urls = urls.join(",");

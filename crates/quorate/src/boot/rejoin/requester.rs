@@ -124,7 +124,7 @@ impl<'a> Requester<'a> {
     fn find_own_urls(&mut self, survey: &Survey) {
         let mut named = survey.members().filter(|member| !member.has_run() || member.name == self.config.name);
         if !survey.members().any(|member| member.is_at(&self.own_urls))
-            && let Some(me) = named.find(|member| self.config.is_advertised(&member.peer_urls, &resolve))
+            && let Some(me) = named.find(|member| self.config.is_advertised_with(&member.peer_urls, &resolve))
         {
             self.own_urls.clone_from(&me.peer_urls);
         }

@@ -83,15 +83,16 @@ impl std::fmt::Display for InitialCluster {
 }
 
 /// Resolves `host:port`, so that a host name and its IP address compare equal. Returns no address on failure.
-pub type Resolve<'a, Addresses = Vec<SocketAddr>> = &'a dyn Fn(&str) -> Addresses;
+pub type Resolve<'a> = &'a dyn Fn(&str) -> Vec<SocketAddr>;
 
 impl Config {
+    /// [`Config::new_cluster_with`] for names with one address.
+    pub fn new_cluster(&self, resolve: &dyn Fn(&str) -> Option<SocketAddr>) -> Result<InitialCluster, ClusterError> {
+        self.new_cluster_with(&|authority| Vec::from_iter(resolve(authority)))
+    }
+
     /// Returns the members of a new cluster. This member must be listed with the URLs it advertises.
-    pub fn new_cluster(
-        &self,
-        resolve: Resolve<'_, impl IntoIterator<Item = SocketAddr>>,
-    ) -> Result<InitialCluster, ClusterError> {
-        let resolve = &|authority: &str| Vec::from_iter(resolve(authority));
+    pub fn new_cluster_with(&self, resolve: Resolve<'_>) -> Result<InitialCluster, ClusterError> {
         let cluster = self.join_cluster()?;
         self.check_advertised(&cluster, resolve)?;
         Ok(cluster)
@@ -109,13 +110,13 @@ impl Config {
         Ok(cluster)
     }
 
+    /// [`Config::is_advertised_with`] for names with one address.
+    pub fn is_advertised(&self, peer_urls: &[String], resolve: &dyn Fn(&str) -> Option<SocketAddr>) -> bool {
+        self.is_advertised_with(peer_urls, &|authority| Vec::from_iter(resolve(authority)))
+    }
+
     /// Whether these peer URLs equal the advertised ones, or resolve to the same addresses.
-    pub fn is_advertised(
-        &self,
-        peer_urls: &[String],
-        resolve: Resolve<'_, impl IntoIterator<Item = SocketAddr>>,
-    ) -> bool {
-        let resolve = &|authority: &str| Vec::from_iter(resolve(authority));
+    pub fn is_advertised_with(&self, peer_urls: &[String], resolve: Resolve<'_>) -> bool {
         let Ok(mut urls) = peer_urls.iter().map(|url| Url::parse(url)).collect::<Result<Vec<Url>, _>>() else {
             return false;
         };

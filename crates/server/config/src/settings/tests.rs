@@ -21,7 +21,7 @@ fn resolve(address: &str) -> Vec<SocketAddr> {
 }
 
 fn new_cluster(line: &str) -> Result<InitialCluster, String> {
-    config(line).new_cluster(&resolve).map_err(|error| error.to_string())
+    config(line).new_cluster_with(&resolve).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn defaults_are_etcds() {
     assert_eq!(config.log, logging::Settings::default());
     assert!(config.pre_vote && config.initial_election_tick_advance && !config.unsafe_no_fsync);
     assert!(config.listen_metrics_urls.is_empty());
-    assert_eq!(config.new_cluster(&resolve).unwrap().members.len(), 1);
+    assert_eq!(config.new_cluster_with(&resolve).unwrap().members.len(), 1);
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_name_matches_each_of_its_addresses() {
     for (number, matches) in [(1, true), (2, true), (3, false)] {
         let line =
             format!("--name a --initial-advertise-peer-urls http://10.0.0.{number}:1 --initial-cluster a=http://a:1");
-        assert_eq!(config(&line).new_cluster(&both).is_ok(), matches, "{line}");
+        assert_eq!(config(&line).new_cluster_with(&both).is_ok(), matches, "{line}");
     }
 }
 
@@ -166,7 +166,7 @@ fn identical_urls_are_equal_while_their_name_changes_its_address() {
     let lookups = std::cell::Cell::new(0);
     let resolve = |_: &str| vec![SocketAddr::from(([10, 0, 0, lookups.replace(lookups.get() + 1)], 2380))];
     let config = config("--name a --initial-advertise-peer-urls http://a:2380 --initial-cluster a=http://a:2380");
-    assert_eq!(config.new_cluster(&resolve).unwrap().members.len(), 1);
+    assert_eq!(config.new_cluster_with(&resolve).unwrap().members.len(), 1);
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn joining_does_not_compare_own_urls() {
     let config = config(line);
     assert_eq!(config.initial_cluster_state, ClusterState::Existing);
     assert_eq!(config.join_cluster().unwrap().members.len(), 2);
-    assert!(config.new_cluster(&resolve).is_err());
+    assert!(config.new_cluster_with(&resolve).is_err());
 }
 
 #[test]

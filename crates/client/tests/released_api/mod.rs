@@ -1,0 +1,9 @@
+//! The API of release a493e012, used in the strictest way that a program could.
+//!
+//! These files compile against that release too. If they stop compiling, restore the API: never change them.
+
+#[macro_use]
+mod checks;
+mod messages;
+mod signatures;
+mod types;
