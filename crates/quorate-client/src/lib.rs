@@ -139,7 +139,8 @@
 //! # Everything else
 //!
 //! [`Client`] has one method for each call of etcd's API, such as those for members, users and leases. They take and
-//! return the messages in [`etcdserverpb`].
+//! return the messages in [`etcdserverpb`]. A later version may add fields, so end each literal with
+//! `..Default::default()`.
 //!
 //! The crate never prints, logs, reads the environment or exits the process, and starts no thread of its own.
 
