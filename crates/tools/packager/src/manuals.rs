@@ -72,3 +72,21 @@ fn keep_line_breaks(text: &str) -> String {
     };
     text.trim_end().split("\n\n").map(indent).collect::<Vec<_>>().join("\n\n")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_program_has_its_commands_and_flags() {
+        let [etcd, etcdctl, etcdutl] = &programs().collect::<Vec<_>>()[..] else { panic!("there are three programs") };
+        let flag = |command: &Command, name: &str| {
+            command.get_arguments().find(|flag| flag.get_id() == name).cloned().unwrap()
+        };
+        assert_eq!(flag(etcd, "name").get_default_values(), ["default"]);
+        assert_eq!(flag(etcdctl, "write-out").get_short(), Some('w'));
+        assert!(flag(etcdctl, "insecure-transport").is_require_equals_set());
+        assert!(!flag(etcdctl.find_subcommand("get").unwrap(), "prefix").get_action().takes_values());
+        assert!(etcdutl.find_subcommand("snapshot").unwrap().find_subcommand("restore").is_some());
+    }
+}
