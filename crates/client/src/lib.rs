@@ -43,5 +43,11 @@ pub use tls::{Pair, Stream};
 /// Range ends for prefixes and open-ended ranges.
 pub mod range {
     pub use quorate_client::internal::widen;
-    pub use quorate_client::range::{FROM_KEY, prefix_end, range_of};
+    pub use quorate_client::range::{FROM_KEY, prefix_end};
+    use quorate_client::range::{key_range, prefix_range};
+
+    /// The start and the end of the range of one key, or of all keys with that prefix.
+    pub fn range_of(key: &[u8], is_prefix: bool) -> (crate::Bytes, crate::Bytes) {
+        if is_prefix { prefix_range(key) } else { key_range(key) }
+    }
 }

@@ -196,7 +196,7 @@ pub(crate) fn tls(settings: &Tls, alpn: &[&'static str]) -> Result<Arc<tls::Clie
         alpn_protocols: alpn.to_vec(),
         ..tls::ClientSettings::default()
     };
-    tls::Client::new(settings).map(Arc::new).map_err(Error::Tls)
+    tls::Client::new(settings).map(Arc::new).map_err(|error| Error::Tls(crate::error::TlsError(error)))
 }
 
 /// Describes a failed TLS handshake.

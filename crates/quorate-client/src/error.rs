@@ -4,9 +4,10 @@
 //! and `rpc error: code = … desc = …` otherwise.
 
 use std::fmt;
+use std::path::Path;
 
 use proto::status::{CODE_NAMES, LEADERLESS, NO_CONNECTION, STALLED, STARTING};
-pub use tls::SetupError as TlsError;
+use tls::SetupError;
 use tokio::time::Instant;
 pub use tonic::Code;
 
@@ -53,8 +54,6 @@ impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Error::Config(error) => error.source(),
-            // Without the `Arc`, a caller can downcast it to `io::Error`.
-            Error::Tls(TlsError::Io { source, .. }) => Some(&**source),
             Error::Tls(error) => error.source(),
             Error::Deadline { troubles } => troubles.iter().find_map(Trouble::source),
             Error::Status(status) => status.source.get(),
@@ -75,6 +74,38 @@ impl PartialEq for Error {
 }
 
 impl Eq for Error {}
+
+/// Why a certificate, a key or a file of authorities cannot be used.
+#[derive(Clone, Debug)]
+pub struct TlsError(pub(crate) SetupError);
+
+impl TlsError {
+    /// The file that has the problem. If a key does not belong to its certificate, this is the key.
+    pub fn path(&self) -> Option<&Path> {
+        match &self.0 {
+            SetupError::Io { path, .. }
+            | SetupError::Invalid { path, .. }
+            | SetupError::KeyMismatch { key: path, .. } => Some(path),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for TlsError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(out)
+    }
+}
+
+impl std::error::Error for TlsError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match &self.0 {
+            // Without the `Arc`, a caller can downcast it to `io::Error`.
+            SetupError::Io { source, .. } => Some(&**source),
+            error => error.source(),
+        }
+    }
+}
 
 /// Why the client has refused a setting or an argument.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -116,7 +147,8 @@ pub struct Trouble {
 }
 
 impl Trouble {
-    /// Creates a failure without an underlying error.
+    /// Creates a failure without an underlying error. Only Quorate's own programs need this.
+    #[doc(hidden)]
     pub fn new(endpoint: impl Into<String>, answered: bool, reason: impl Into<String>) -> Self {
         Self { endpoint: endpoint.into(), answered, reason: reason.into(), source: Cause::default() }
     }

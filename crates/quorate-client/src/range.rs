@@ -20,11 +20,6 @@ pub fn prefix_end(prefix: &[u8]) -> Bytes {
     }
 }
 
-/// The start and the end of the range of one key, or of all keys with that prefix.
-pub fn range_of(key: &[u8], is_prefix: bool) -> (Bytes, Bytes) {
-    if is_prefix { prefix_range(key) } else { key_range(key) }
-}
-
 /// The start and the end of the range of one key.
 pub fn key_range(key: &[u8]) -> (Bytes, Bytes) {
     (Bytes::copy_from_slice(key), Bytes::new())

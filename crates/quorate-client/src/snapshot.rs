@@ -13,7 +13,7 @@ use crate::Client;
 use crate::backoff::back_off;
 use crate::call::{ATTEMPTS_MAX, is_temporary};
 use crate::endpoints::ConnectionHandle;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::reader::{Reader, Source, Step};
 
 /// A snapshot download.
@@ -48,6 +48,8 @@ struct Chunks {
     first: Option<SnapshotResponse>,
     rest: Streaming<SnapshotResponse>,
     from: ConnectionHandle,
+    /// After an error, tonic reports the end, which must not pass for that of a complete snapshot.
+    failure: Option<Error>,
 }
 
 impl Source for Chunks {
@@ -58,8 +60,12 @@ impl Source for Chunks {
             if let Some(first) = self.first.take() {
                 return Ok(Some(first));
             }
-            self.rest.message().await.map_err(|status| self.from.failed(&status))
+            self.rest.message().await.map_err(|status| self.failure.insert(self.from.failed(&status)).clone())
         })
+    }
+
+    fn end_error(&self) -> Option<Error> {
+        self.failure.clone()
     }
 }
 
@@ -81,7 +87,9 @@ impl Client {
                 Ok((mut rest, token)) => {
                     let from = pending.expect("an open stream has a server").to_handle();
                     match rest.message().await {
-                        Ok(first) => return Ok(Snapshot { reader: Reader::new(Chunks { first, rest, from }) }),
+                        Ok(first) => {
+                            return Ok(Snapshot { reader: Reader::new(Chunks { first, rest, from, failure: None }) });
+                        }
                         Err(status) => token.failed(from.failed(&status)),
                     }
                 }

@@ -4,7 +4,7 @@ use std::error::Error as _;
 use std::io;
 
 use quorate_client::internal::Connector;
-use quorate_client::{Client, Config, ConfigError, Error, Tls, TlsError};
+use quorate_client::{Client, Config, ConfigError, Error, Tls};
 
 use crate::support::raw::{INTERNAL_ERROR, RawServer};
 use crate::support::{NO_LEADER, SHORT_TIMEOUT, Server, client, clock, dead};
@@ -23,7 +23,7 @@ async fn a_missing_tls_file_has_its_path_and_the_io_error() {
     let missing = directory.path().join("missing");
     let config = Config::to(["127.0.0.1:1"]).with_tls(Tls::default().with_authorities(&missing));
     let error = Client::new(config).unwrap_err();
-    assert!(matches!(&error, Error::Tls(TlsError::Io { path, .. }) if *path == missing), "{error:?}");
+    assert!(matches!(&error, Error::Tls(tls) if tls.path() == Some(&missing)), "{error:?}");
     assert_eq!(io_kind(&error), Some(io::ErrorKind::NotFound));
 }
 

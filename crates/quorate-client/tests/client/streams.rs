@@ -17,7 +17,7 @@ use quorate_client::{
 use tokio::time::{sleep, timeout};
 
 use crate::support::raw::RawServer;
-use crate::support::{Answer, SHORT_TIMEOUT, Server, body, client, clock, user};
+use crate::support::{Answer, SHORT_TIMEOUT, Server, body, client, clock, frame, user};
 
 const DENIED: Answer = Answer::Error(Code::PermissionDenied, "etcdserver: permission denied");
 
@@ -71,6 +71,16 @@ async fn a_complete_listing_or_snapshot_ends_without_an_error() {
     assert_eq!((listing.revision(), listing.key_count()), (9, 3));
     assert_eq!(listing.try_collect::<Vec<_>>().await.unwrap(), [key(0), key(1), key(2)]);
     assert_eq!(outcomes(client.snapshot().await.unwrap()).await, [None]);
+}
+
+#[tokio::test]
+async fn a_snapshot_that_has_failed_never_ends_like_a_complete_one() {
+    let server = Server::new(|_, _, _| Answer::Partial(frame(&SnapshotResponse::default()))).await;
+    let mut snapshot = client(&[&server.endpoint]).snapshot().await.unwrap();
+    snapshot.recv().await.unwrap().unwrap();
+    server.disconnect_all();
+    let failure = snapshot.recv().await.unwrap_err();
+    assert_eq!(outcomes(snapshot).await, [Some(failure.kind())]);
 }
 
 #[tokio::test]

@@ -57,7 +57,7 @@ pub async fn time_to_live(matches: &ArgMatches) -> Result<()> {
     let request = LeaseTimeToLiveRequest { id, keys };
     let response = session.client.lease_time_to_live(request).await;
     let response = response.map_err(bad_connection)?;
-    session.style.show(&Answer::TimeToLive(response, keys))
+    session.style.show(&Answer::TimeToLive { response, shows_keys: keys })
 }
 
 /// `lease list`

@@ -32,7 +32,7 @@ pub enum Answer {
     /// `lease keep-alive`, one renewal at a time
     KeepAlive(LeaseKeepAliveResponse),
     /// `lease timetolive`, and whether keys were asked for
-    TimeToLive(LeaseTimeToLiveResponse, bool),
+    TimeToLive { response: LeaseTimeToLiveResponse, shows_keys: bool },
     /// `lease list`
     Leases(LeaseLeasesResponse),
     /// `member list`

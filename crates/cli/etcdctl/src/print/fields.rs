@@ -41,7 +41,7 @@ pub fn text(answer: &Answer, hex: bool) -> Result<String> {
             out.lease("ID", response.id);
             out.field("TTL", response.ttl);
         }
-        Answer::TimeToLive(response, _) => {
+        Answer::TimeToLive { response, .. } => {
             out.header(response.header.as_ref());
             out.lease("ID", response.id);
             out.field("TTL", response.ttl);

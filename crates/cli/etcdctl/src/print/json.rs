@@ -31,7 +31,7 @@ pub fn line(answer: &Answer, hex: bool) -> String {
         Answer::KeepAlive(response) => {
             inline_header(response.header.as_ref()).raw("ID", response.id).raw("TTL", response.ttl).finish()
         }
-        Answer::TimeToLive(response, _) => inline_header(response.header.as_ref())
+        Answer::TimeToLive { response, .. } => inline_header(response.header.as_ref())
             .raw("id", response.id)
             .raw("ttl", response.ttl)
             .raw("granted-ttl", response.granted_ttl)
@@ -288,10 +288,15 @@ mod tests {
         let answer = Answer::Grant(LeaseGrantResponse { header: some_header(), id: 7, ttl: 100, error: String::new() });
         let inline = HEADER.trim_end_matches('}');
         assert_eq!(line(&answer, false), format!("{inline},\"ID\":7,\"TTL\":100,\"Error\":\"\"}}\n"));
-        let answer = Answer::TimeToLive(
-            LeaseTimeToLiveResponse { header: some_header(), id: 18, ttl: -1, ..LeaseTimeToLiveResponse::default() },
-            false,
-        );
+        let answer = Answer::TimeToLive {
+            response: LeaseTimeToLiveResponse {
+                header: some_header(),
+                id: 18,
+                ttl: -1,
+                ..LeaseTimeToLiveResponse::default()
+            },
+            shows_keys: false,
+        };
         assert_eq!(line(&answer, false), format!("{inline},\"id\":18,\"ttl\":-1,\"granted-ttl\":0,\"keys\":null}}\n"));
     }
 

@@ -33,7 +33,7 @@ pub fn bytes(answer: &Answer) -> Result<Vec<u8>> {
         // Go's client wraps these responses in types that encode only the header.
         Answer::Grant(response) => Ok(header(response.header)),
         Answer::KeepAlive(response) => Ok(header(response.header)),
-        Answer::TimeToLive(response, _) => Ok(header(response.header)),
+        Answer::TimeToLive { response, .. } => Ok(header(response.header)),
         Answer::Leases(response) => Ok(header(response.header)),
         Answer::Revoke(..) => Err(no_wire_form("LeaseRevokeResponse")),
         Answer::Health(_) | Answer::Status(_) | Answer::HashKv(_) => Err(unsupported("protobuf")),

@@ -25,7 +25,7 @@ pub fn bytes(answer: &Answer, style: &Style) -> Vec<u8> {
         Answer::KeepAlive(response) => {
             out.line(&format!("lease {:016x} keepalived with TTL({})", response.id, response.ttl))
         }
-        Answer::TimeToLive(response, keys) => out.time_to_live(response, *keys),
+        Answer::TimeToLive { response, shows_keys } => out.time_to_live(response, *shows_keys),
         Answer::Leases(response) => {
             out.line(&format!("found {} leases", response.leases.len()));
             for lease in &response.leases {
@@ -283,12 +283,14 @@ mod tests {
             ..LeaseTimeToLiveResponse::default()
         };
         let line = "lease 000000000000001f granted with TTL(500s), remaining(485s)";
-        let without = Answer::TimeToLive(response.clone(), false);
+        let without = Answer::TimeToLive { response: response.clone(), shows_keys: false };
         assert_eq!(text(&without, &STYLE), format!("{line}\n"));
-        let with = Answer::TimeToLive(response, true);
+        let with = Answer::TimeToLive { response, shows_keys: true };
         assert_eq!(text(&with, &STYLE), format!("{line}, attached keys([k1 k2])\n"));
-        let gone =
-            Answer::TimeToLive(LeaseTimeToLiveResponse { id: -1, ttl: -1, ..LeaseTimeToLiveResponse::default() }, true);
+        let gone = Answer::TimeToLive {
+            response: LeaseTimeToLiveResponse { id: -1, ttl: -1, ..LeaseTimeToLiveResponse::default() },
+            shows_keys: true,
+        };
         assert_eq!(text(&gone, &STYLE), "lease ffffffffffffffff already expired\n");
     }
 
