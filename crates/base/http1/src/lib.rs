@@ -11,8 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// The most memory that is allocated for a body before it arrives.
-const RESERVED_BYTES_MAX: usize = 16 << 20;
+/// The most memory that is allocated for a body before it arrives, because a server can announce any length.
+const RESERVED_BYTES_MAX: usize = 64 << 10;
 
 /// The task that reads and writes a connection. Dropping it closes the connection at once.
 #[must_use]
