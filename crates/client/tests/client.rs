@@ -1,7 +1,5 @@
 //! What programs rely on beyond the signatures. The crates in `testing` exercise the calls.
 
-mod released_api;
-
 use std::time::Duration;
 
 use client::etcdserverpb::RangeRequest;

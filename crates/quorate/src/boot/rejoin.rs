@@ -1,7 +1,7 @@
 //! Gives a member that has lost its data a new id in its cluster.
 //!
 //! The flags of such a member still describe its first start, and would make it use its old id or create a second
-//! cluster. Each kind of start therefore asks the peers first. With `--auto-rejoin` the member asks the leader to
+//! cluster. Each start without established data therefore asks the peers first. With `--auto-rejoin` the member asks the leader to
 //! replace it. Without the flag it only takes the place that an operator has made for it.
 //!
 //! Invariants:

@@ -1,4 +1,4 @@
-//! Statements about an API that the compiler verifies. Nothing here runs. The tests of `etcd` use this file too.
+//! Statements about an API that the compiler verifies. Nothing here runs.
 //!
 //! Types are compared without coercion. Each elided lifetime of an argument is independent, and `'a` marks what a
 //! result borrows from. `K` and `V` stand for any two types that are `AsRef<[u8]>`.

@@ -1,11 +1,6 @@
-//! The API of release a493e012, used in the strictest way that a program could.
+//! The crate `etcd`.
 //!
-//! This file compiles against that release too. If it stops compiling, restore the API: never change the statements.
 //! Types of other crates are here because a program reaches them through fields and results.
-
-#[macro_use]
-#[path = "../../../client/tests/released_api/checks.rs"]
-mod checks;
 
 use std::error::Error;
 use std::fmt::{Debug, Display};
@@ -17,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::*;
+use super::checks::*;
 use config::{ClusterError, ClusterState, DataDirError, Discovery, DiscoveryService, InitialCluster, Login};
 use config::{Retention, Security, Side};
 use etcd::embed::Embedded;
