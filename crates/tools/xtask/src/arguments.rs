@@ -24,8 +24,10 @@ pub enum Task {
         #[arg(long)]
         only: Option<String>,
     },
-    /// Formats the code and fixes simple lints
+    /// Writes the generated pages of the manual, formats the code and fixes simple lints
     Fix,
+    /// Writes the manual's pages of flags and commands from deploy/commands.json
+    Reference,
     /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,
     /// Checks the dependencies against RustSec's advisories, which it downloads from GitHub

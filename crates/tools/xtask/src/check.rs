@@ -1,7 +1,9 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
 use crate::schedule::{self, Step};
-use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, packages, real_etcd, shell, tidy, workflows};
+use crate::{
+    build, chaos, clients, compat, console, dist, e2e, migrate, packages, real_etcd, reference, shell, tidy, workflows,
+};
 use anyhow::{Context, Result, bail};
 use std::path::Path;
 use std::process::Command;
@@ -154,8 +156,9 @@ fn on_core(command: &str, arguments: &[&str]) -> Result<()> {
     shell::run(cargo)
 }
 
-/// Formats the code and applies clippy's fixes.
+/// Writes the generated pages, formats the code and applies clippy's fixes.
 pub fn fix() -> Result<()> {
+    reference::write()?;
     shell::run(shell::cargo(&["fmt", "--all"]))?;
     clippy(&["--fix", "--allow-dirty", "--allow-staged"])?;
     shell::run(shell::cargo(&["fmt", "--all"]))

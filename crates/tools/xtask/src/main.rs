@@ -21,6 +21,7 @@ mod outcome;
 mod packages;
 mod pages;
 mod real_etcd;
+mod reference;
 mod rules;
 mod schedule;
 mod shell;
@@ -38,6 +39,7 @@ fn main() -> Result<()> {
         Task::Check { quick: true, .. } => check::quick(),
         Task::Check { all, only, .. } => check::check(all, only.as_deref()),
         Task::Fix => check::fix(),
+        Task::Reference => reference::write(),
         Task::Tidy => tidy::tidy(),
         Task::Sim { seed, seeds, unlimited_faults: true, .. } => check::sim_unlimited_faults(seed, seeds),
         Task::Sim { seed, seeds, minutes, members, unlimited_faults: false } => {

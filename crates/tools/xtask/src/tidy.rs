@@ -1,7 +1,7 @@
 //! Checks crate dependencies, import cycles, file sizes and references in the docs.
 
 use crate::arguments::Arguments;
-use crate::{imports, pages, rules, shell};
+use crate::{imports, pages, reference, rules, shell};
 use anyhow::{Result, bail};
 use clap::CommandFactory;
 use serde_json::Value;
@@ -104,6 +104,7 @@ pub fn tidy() -> Result<()> {
     sizes(&mut problems)?;
     imports::check(&crates, &mut problems)?;
     rules::check(&mut problems)?;
+    reference::check(&mut problems)?;
     pages::check(&Arguments::command(), &mut problems)?;
     if !problems.is_empty() {
         bail!("not tidy:\n  {}", problems.join("\n  "));
