@@ -114,6 +114,17 @@ impl Client {
     }
 
     /// Grants a permission to a role. It replaces a permission with the same key and range end.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> quorate_client::Result<()> {
+    /// use quorate_client::authpb::{Permission, permission::Type};
+    ///
+    /// let (key, range_end) = quorate_client::range::prefix_range(b"app/");
+    /// let permission = Permission { perm_type: Type::Readwrite.into(), key, range_end };
+    /// client.role_grant_permission("app", permission).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn role_grant_permission(
         &self,
         role: &str,

@@ -19,7 +19,8 @@ use crate::watch::{Watch, Watcher};
 /// As a [stream](crate#streams), it yields the events of one or more whole revisions at a time. It always ends with an
 /// error. After [`Compacted`](crate::ErrorKind::Compacted), changes may have been missed: list the keys again.
 ///
-/// The watch moves to another member if its member fails or has no leader. Dropping it closes the stream.
+/// The watch moves to another member if its member fails or has no leader. While no member can be reached, it waits
+/// without an error, and [`Client::troubles`] has the reasons. Dropping it closes the stream.
 #[derive(Debug)]
 pub struct Events {
     reader: Reader<Changes>,

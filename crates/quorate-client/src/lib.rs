@@ -124,12 +124,15 @@
 //! # }
 //! ```
 //!
+//! A timeout prints only `context deadline exceeded`, as in etcd. [`Error::Deadline`] lists what each endpoint has
+//! reported, such as a refused connection or a missing leader. Log it with `{:?}` to see that.
+//!
 //! # Streams
 //!
 //! [`Listing`], [`Events`], [`Watcher`], [`WatchStream`], [`Observer`], [`KeepAlive`] and [`Snapshot`] are each a
 //! [`Stream`] of results, for use with the crate `futures-util` or `tokio-stream`. They share these rules:
 //!
-//! - An error is the last item. `None` follows it.
+//! - An error is the last item. `None` follows it. A merged stream continues without the one that has failed.
 //! - Only a listing or a snapshot that is complete ends without an error.
 //! - Dropping a pending `next()`, as `select!` does, loses nothing. The stream keeps that item for the next call.
 //!

@@ -8,6 +8,7 @@ use crate::txn::Compare;
 impl Session {
     /// Waits for the mutex with this name, in the order of arrival. It is not reentrant: a second call waits for the
     /// first guard, even in the same session. All keys below `name/` count as waiters, so store nothing else there.
+    /// In particular, names must not nest: holding `jobs/1` blocks `jobs`.
     ///
     /// The client's timeout does not limit the wait. Dropping the future leaves the queue. Fails with
     /// [`SessionLost`](crate::ErrorKind::SessionLost) if the session ends meanwhile.

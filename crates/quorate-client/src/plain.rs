@@ -64,7 +64,8 @@ impl Kv {
         Txn::new(&self.client)
     }
 
-    /// Watches a key from a revision on. With 0, the watch starts when it is first read.
+    /// Watches a key from a revision on. With 0, the watch starts when it is first read, and misses all changes before
+    /// that. To miss none, pass the revision after one that you have read, or use [`Listing::watch`].
     ///
     /// Before 3.5.16, etcd omits a delete at `start_revision` if exactly that revision was compacted.
     pub fn watch(&self, key: impl AsRef<[u8]>, start_revision: i64) -> Events {

@@ -7,6 +7,8 @@ use std::sync::Arc;
 pub use tls::SetupError as TlsError;
 
 /// Why a member cannot start. It displays as one line that names the cause and, where possible, the flag and the remedy.
+///
+/// The `source` of an I/O problem is an `Arc<io::Error>`, so that the error can be cloned.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {

@@ -34,8 +34,8 @@
 //! ```
 //!
 //! [`Server::start`] does not wait for the other members, so one process can start several in turn. [`Server::ready`]
-//! waits for a quorum. [`Server::shutdown`] hands the leadership to another member and lets requests finish. Dropping
-//! the server stops it without that. Neither loses an acknowledged write.
+//! waits for the first quorum. [`Server::shutdown`] hands the leadership to another member and lets requests finish.
+//! Dropping the server stops it without that. Neither loses an acknowledged write.
 //!
 //! # Handle failures
 //!
@@ -98,12 +98,12 @@ pub use local_cluster::LocalCluster;
 pub use member::Fault;
 pub use server::Server;
 
-/// The types of the fields of [`Config`].
+/// Types of the fields of [`Config`]. The settings for logs, traces and tokens are set only through flags.
 pub mod settings {
     pub use config::{
         ClusterError, ClusterState, DataDirError, Discovery, DiscoveryService, InitialCluster, Login, Retention,
         Security, Side,
     };
     pub use syntax::Url;
-    pub use tls::Pair;
+    pub use tls::{Pair, Version as TlsVersion};
 }

@@ -72,6 +72,8 @@ impl Server {
 
     /// Waits until the member has reached a quorum and serves clients. There is no timeout.
     ///
+    /// This is no health check: a member that has been ready stays so, even after it has lost its quorum.
+    ///
     /// # Errors
     /// If the member has failed.
     pub async fn ready(&self) -> Result<(), Failure> {

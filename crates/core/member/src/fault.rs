@@ -108,7 +108,7 @@ impl Fault {
         }
     }
 
-    /// Whether a file is corrupt. The message of such a fault needs [`REPAIR_ADVICE`].
+    /// Whether a file is corrupt. The message of such a fault needs advice on how to repair it.
     pub fn is_damage(&self) -> bool {
         matches!(
             self,

@@ -51,7 +51,7 @@ pub enum ClusterState {
     Existing,
 }
 
-/// A member's configuration.
+/// A member's configuration. `quorate::parse_flags` creates one, and checks that its fields agree.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
     /// Human-readable name of this member.
