@@ -21,7 +21,7 @@ use crate::secure::TlsFlags;
 use crate::v2::variables;
 
 const ENDPOINTS: Flag = Flag::new("endpoints", Kind::Texts, "127.0.0.1:2379", "gRPC endpoints");
-const DEBUG: Flag = Flag::switch("debug", "enable client-side debug logging");
+const DEBUG: Flag = Flag::switch("debug", "print the global flags as environment variables");
 const WRITE_OUT: Flag =
     Flag::text("write-out", "simple", "set the output format (fields, json, protobuf, simple, table)").short('w');
 const HEX: Flag = Flag::switch("hex", "print byte strings as hex encoded strings");

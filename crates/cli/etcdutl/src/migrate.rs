@@ -16,19 +16,18 @@ use offline::Location;
 
 use crate::args::require;
 
-const DATA_DIR: Flag = Flag::text("data-dir", "", "Path to the etcd data dir");
+const DATA_DIR: Flag = Flag::text("data-dir", "", "Required. The data directory of a Quorate member.");
 const TARGET_VERSION: Flag = Flag::text(
     "target-version",
     "",
-    "Target etcd version to migrate contents of data dir. Minimal value 3.5. Format \"X.Y\" for example 3.6.",
+    "Required. An etcd version, which is only checked. Minimal value 3.5. Format \"X.Y\" for example 3.6.",
 );
-const FORCE: Flag =
-    Flag::switch("force", "Ignore migration failure and forcefully override storage version. Not recommended.");
+const FORCE: Flag = Flag::switch("force", "Has no effect.");
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec::new(
     "migrate",
-    "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+    "Changes nothing, because Quorate has one format for all versions. To move to etcd, use `etcdutl export`",
 )
 .flags(&[DATA_DIR, TARGET_VERSION, FORCE])
 .without_arguments();

@@ -34,12 +34,8 @@ const PEER_URLS: Flag = Flag::text(
 const NAME: Flag = Flag::text("name", "default", "Human-readable name for this member");
 const SKIP_HASH_CHECK: Flag =
     Flag::switch("skip-hash-check", "Ignore snapshot integrity hash value (required if copied from data directory)");
-const MEMORY_MAP: Flag = Flag::new(
-    "initial-memory-map-size",
-    Kind::Uint,
-    "10737418240",
-    "Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0",
-);
+const MEMORY_MAP: Flag =
+    Flag::new("initial-memory-map-size", Kind::Uint, "10737418240", "Has no effect, because data is not kept in bbolt");
 const BUMP_REVISION: Flag =
     Flag::new("bump-revision", Kind::Uint, "0", "How much to increase the latest revision after restore");
 const MARK_COMPACTED: Flag = Flag::switch(
@@ -49,8 +45,8 @@ const MARK_COMPACTED: Flag = Flag::switch(
 );
 
 const STATUS: CommandSpec = CommandSpec {
-    long: "When --write-out is set to simple, this command prints out comma-separated status lists for each endpoint.\n\
-           The items in the lists are hash, revision, total keys, total size.\n",
+    long: "When --write-out is set to simple, this command prints one comma-separated list.\n\
+           Its items are hash, revision, total keys, total size, version.\n",
     ..CommandSpec::new("status <filename>", "Gets backend snapshot status of a given file")
 };
 const RESTORE: CommandSpec = CommandSpec::new(

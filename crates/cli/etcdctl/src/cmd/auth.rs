@@ -9,8 +9,8 @@ use crate::global::Session;
 use crate::print::Answer;
 
 /// The commands.
-pub const COMMAND: CommandSpec = CommandSpec::new("auth <enable or disable>", "Enable or disable authentication")
-    .subcommands(&[
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("auth <subcommand>", "Enable or disable authentication").subcommands(&[
         CommandSpec::new("enable", "Enables authentication"),
         CommandSpec::new("disable", "Disables authentication"),
         CommandSpec::new("status", "Returns authentication status"),

@@ -8,8 +8,8 @@ use crate::global::Session;
 use crate::print::Answer;
 
 /// The commands.
-pub const COMMAND: CommandSpec = CommandSpec::new("downgrade <TARGET_VERSION>", "Downgrade related commands")
-    .subcommands(&[
+pub const COMMAND: CommandSpec =
+    CommandSpec::new("downgrade <subcommand>", "Downgrade related commands").subcommands(&[
         CommandSpec::new("validate <TARGET_VERSION>", "Validate downgrade capability before starting downgrade"),
         CommandSpec::new("enable <TARGET_VERSION>", "Start a downgrade action to cluster"),
         CommandSpec::new("cancel", "Cancel the ongoing downgrade action to cluster").without_arguments(),

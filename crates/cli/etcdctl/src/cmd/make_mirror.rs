@@ -49,7 +49,7 @@ const DEST_USER: Flag = Flag::text(
 const DEST_PASSWORD: Flag = Flag::text(
     "dest-password",
     "",
-    "Destination password for authentication (if this option is used, --user option shouldn't include password)",
+    "Destination password for authentication (if this option is used, --dest-user option shouldn't include password)",
 );
 
 /// The command.

@@ -42,7 +42,7 @@ pub const COMMAND: CommandSpec = CommandSpec::new("member <subcommand>", "Member
     replace::COMMAND,
     CommandSpec {
         long: "\
-When --write-out is set to simple, this command prints out comma-separated member lists for each endpoint.
+When --write-out is set to simple, this command prints a comma-separated list for each member.
 The items in the lists are ID, Status, Name, Peer Addrs, Client Addrs, Is Learner.
 ",
         ..CommandSpec::new("list", "Lists all members in the cluster").flags(&[CONSISTENCY]).without_arguments()

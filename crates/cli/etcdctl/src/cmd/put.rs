@@ -31,12 +31,11 @@ $ put -- <key> <value>
 If <value> isn't given as a command line argument and '--ignore-value' is not specified,
 this command tries to read the value from standard input.
 
-If <lease> isn't given as a command line argument and '--ignore-lease' is not specified,
-this command tries to read the value from standard input.
-
 For example,
 $ cat file | put <key>
 will store the content of the file to <key>.
+
+Without --lease or --ignore-lease, the key is detached from its lease.
 ",
     ..CommandSpec::new(
         "put [options] <key> <value> (<value> can also be given from stdin)",

@@ -12,7 +12,7 @@ use crate::password;
 use crate::print::{Answer, AuthChange};
 
 const INTERACTIVE: Flag =
-    Flag::new("interactive", Kind::Bool, "true", "Read password from stdin instead of interactive terminal");
+    Flag::new("interactive", Kind::Bool, "true", "Ask for the password twice; if false, read one word from stdin");
 const NEW_USER_PASSWORD: Flag = Flag::text("new-user-password", "", "Supply password from the command line flag");
 const NO_PASSWORD: Flag = Flag::switch("no-password", "Create a user without password (CN based auth only)");
 const DETAIL: Flag = Flag::switch("detail", "Show permissions of roles granted to the user");
@@ -27,8 +27,7 @@ pub const COMMAND: CommandSpec = CommandSpec::new("user <subcommand>", "User rel
     CommandSpec::new("delete <user name>", "Deletes a user"),
     CommandSpec::new("get <user name> [options]", "Gets detailed information of a user").flags(&[DETAIL]),
     CommandSpec::new("list", "Lists all users"),
-    CommandSpec::new("passwd <user name> [options]", "Changes password of user")
-        .flags(&[Flag { help: "If true, read password from stdin instead of interactive terminal", ..INTERACTIVE }]),
+    CommandSpec::new("passwd <user name> [options]", "Changes password of user").flags(&[INTERACTIVE]),
     CommandSpec::new("grant-role <user name> <role name>", "Grants a role to a user"),
     CommandSpec::new("revoke-role <user name> <role name>", "Revokes a role from a user"),
 ]);

@@ -10,8 +10,8 @@ use crate::cmd::deprecated::{LOCK_TIMEOUT, print_deprecation};
 /// `snapshot status`
 pub const STATUS: CommandSpec = CommandSpec {
     long: "\
-When --write-out is set to simple, this command prints out comma-separated status lists for each endpoint.
-The items in the lists are hash, revision, total keys, total size.
+When --write-out is set to simple, this command prints one comma-separated list.
+Its items are hash, revision, total keys, total size.
 
 Moved to `etcdutl snapshot status ...`
 ",

@@ -55,7 +55,10 @@ fn invalid_arguments_and_unknown_names() {
         ("role", "add delete get list grant-permission revoke-permission"),
     ] {
         for command in commands.split(' ') {
-            pair.same(&format!("{group} {command} --help"));
+            // etcd's help has the meaning of `--interactive` reversed.
+            if !matches!((group, command), ("user", "add" | "passwd")) {
+                pair.same(&format!("{group} {command} --help"));
+            }
             pair.same(&format!("{group} {command}"));
             pair.same(&format!("{group} {command} a b c"));
         }

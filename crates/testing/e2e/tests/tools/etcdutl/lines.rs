@@ -3,11 +3,26 @@
 use super::files::{Files, Outcome, directory};
 use testkit::{etcd_3_7, ours};
 
+/// Cuts the descriptions where etcd's would be untrue of Quorate. The names of the command and the flags stay.
+fn without_reworded_help(text: &str) -> String {
+    let is_migrate = text.contains("  etcdutl migrate [flags]");
+    let names: &[&str] = match is_migrate {
+        true => &["--data-dir string ", "--force ", "--target-version string "],
+        false => &["migrate  ", "--initial-memory-map-size uint "],
+    };
+    let cut = |line: &str| match names.iter().find(|name| line.trim_start().starts_with(**name)) {
+        Some(name) => format!("{name}\n"),
+        None => line.to_owned(),
+    };
+    text.split_inclusive('\n').map(cut).collect()
+}
+
 /// Asserts that both programs have the same outcome. Each runs in its own directory.
 #[track_caller]
 fn same(files: &Files, line: &str) -> Outcome {
-    let [mut ours, theirs] =
-        [ours("etcdutl"), etcd_3_7("etcdutl")].map(|program| files.run(&directory(), &program, line));
+    let [mut ours, theirs] = [ours("etcdutl"), etcd_3_7("etcdutl")]
+        .map(|program| files.run(&directory(), &program, line))
+        .map(|(output, errors, exit)| (without_reworded_help(&output), without_reworded_help(&errors), exit));
     // etcd's etcdutl lacks these commands.
     let is_ours = |line: &str| {
         ["archive", "cluster", "compare", "du", "export", "import", "salvage"]
