@@ -1,6 +1,8 @@
-//! Renders the manual's pages of flags and commands from `deploy/commands.json`.
+//! Renders the manual's pages of flags and commands from `deploy/commands.json`, and that of metrics from the source.
 //!
 //! A test keeps that file equal to the programs. This module only formats their help, and never rewords it.
+
+mod metrics;
 
 use crate::shell;
 use anyhow::{Context, Result};
@@ -40,6 +42,33 @@ const PAGES: [Page; 3] = [
     },
 ];
 
+const METRICS_INTRODUCTION: &str = "\
+# Metrics
+
+*`cargo x reference` generates this page from the declarations of the metrics in the source.*
+
+A member serves its metrics at `/metrics`, and the gRPC proxy serves its own at `/proxy/metrics`.
+[Monitor a cluster](../guides/monitoring.md) sets up alerts and a dashboard for them. The archiver has
+[other metrics](archive.md#metrics).
+
+A metric with labels may be absent until its first event, and those of TLS and the audit log need these features.
+`grpc_server_handling_seconds` needs `--metrics=extensive`.
+
+The metrics that etcd also has keep its descriptions. In these, the backend or database is Quorate's revision log.
+[A few measure something else](../internals/differences.md#metrics) than in etcd. `etcd_server_version` has the version
+of the compatible etcd, and `quorate_build_info` has that of Quorate.";
+
+/// The title of each section, and the prefixes of its metrics.
+const METRIC_SECTIONS: [(&str, &[&str]); 7] = [
+    ("Metrics that etcd lacks", &["quorate_"]),
+    ("Members and consensus", &["etcd_server_", "etcd_cluster_"]),
+    ("Keys and disks", &["etcd_mvcc_", "etcd_disk_", "etcd_snap_"]),
+    ("Network and calls", &["etcd_network_", "grpc_"]),
+    ("Details for debugging", &["etcd_debugging_"]),
+    ("The gRPC proxy", &["etcd_grpc_proxy_"]),
+    ("The process", &[""]),
+];
+
 /// Writes the pages.
 pub fn write() -> Result<()> {
     for (path, text) in pages()? {
@@ -53,7 +82,7 @@ pub fn check(problems: &mut Vec<String>) -> Result<()> {
     for (path, text) in pages()? {
         if !fs::read_to_string(shell::root().join(path)).is_ok_and(|stored| stored == text) {
             problems.push(format!(
-                "{path} differs from {SOURCE}: run `cargo x reference`. To change its text, edit the program's help"
+                "{path} is outdated: run `cargo x reference`. To change its text, edit the program's help"
             ));
         }
     }
@@ -68,7 +97,22 @@ fn pages() -> Result<Vec<(&'static str, String)>> {
         let program = programs.iter().find(|program| program["name"] == page.program);
         Ok((page.path, render(page, program.with_context(|| format!("{SOURCE} has no program {}", page.program))?)))
     };
-    PAGES.iter().map(render).collect()
+    let metrics = ("docs/reference/metrics.md", metrics_page(&metrics::all()?));
+    PAGES.iter().map(render).chain([Ok(metrics)]).collect()
+}
+
+fn metrics_page(metrics: &[metrics::Metric]) -> String {
+    let mut sections = METRIC_SECTIONS
+        .map(|(title, _)| format!("## {title}\n\n| metric | type | labels | meaning |\n|---|---|---|---|"));
+    for metric in metrics {
+        let section = METRIC_SECTIONS
+            .iter()
+            .position(|(_, prefixes)| prefixes.iter().any(|prefix| metric.name.starts_with(prefix)));
+        let labels: Vec<_> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
+        sections[section.expect("the last section accepts every name")] +=
+            &row(&[&format!("`{}`", metric.name), metric.kind, &labels.join(", "), &escape(&metric.help)]);
+    }
+    format!("{METRICS_INTRODUCTION}\n\n{}\n", sections.join("\n\n"))
 }
 
 fn render(page: &Page, program: &Value) -> String {
