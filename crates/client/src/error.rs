@@ -141,6 +141,7 @@ impl From<new::Trouble> for Trouble {
 
 impl From<Trouble> for new::Trouble {
     fn from(trouble: Trouble) -> Self {
-        Self::new(trouble.endpoint, trouble.answered, trouble.reason)
+        let new = if trouble.answered { Self::refused } else { Self::unanswered };
+        new(trouble.endpoint, trouble.reason)
     }
 }

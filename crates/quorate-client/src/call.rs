@@ -243,14 +243,16 @@ impl Client {
                 Err(failed) => failed,
             };
 
+            // The message may have been withheld because of the deadline. The response then says nothing about the
+            // member, and must not replace what the earlier attempts have recorded.
+            if is_unprocessed && is_past(deadline) {
+                return Err(Error::deadline());
+            }
             *pending = None;
             tries += 1;
             let error = token.failed(connection.failed(&status, deadline));
             let is_lost = connection_error(&status).is_some();
             if is_unprocessed {
-                if is_past(deadline) {
-                    return Err(Error::deadline());
-                }
                 if deadline.is_none() && tries >= ATTEMPTS_MAX {
                     return Err(error);
                 }

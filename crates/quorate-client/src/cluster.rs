@@ -20,17 +20,16 @@ impl Client {
 
     /// Adds a voting member with these peer URLs.
     pub async fn member_add(&self, peer_urls: Vec<String>) -> Result<MemberAddResponse> {
-        self.add(peer_urls, false).await
+        self.add(MemberAddRequest { peer_urls, is_learner: false }).await
     }
 
     /// Adds a learner, which receives all data but does not vote.
     pub async fn member_add_as_learner(&self, peer_urls: Vec<String>) -> Result<MemberAddResponse> {
-        self.add(peer_urls, true).await
+        self.add(MemberAddRequest { peer_urls, is_learner: true }).await
     }
 
-    async fn add(&self, peer_urls: Vec<String>, is_learner: bool) -> Result<MemberAddResponse> {
-        peer_urls::check(&peer_urls)?;
-        let request = MemberAddRequest { peer_urls, is_learner };
+    async fn add(&self, request: MemberAddRequest) -> Result<MemberAddResponse> {
+        peer_urls::check(&request.peer_urls)?;
         self.unary(path::MEMBER_ADD, Retry::Never, request).await
     }
 

@@ -280,7 +280,7 @@ impl Target {
 
     /// Records a timeout. An earlier reason is more specific, so it is kept.
     fn timed_out(&self) {
-        self.trouble().get_or_insert_with(|| self.new_trouble(false, NO_ANSWER.to_owned()));
+        self.trouble().get_or_insert_with(|| self.new_trouble(NO_ANSWER.to_owned()));
     }
 
     fn clear_trouble(&self) {
@@ -291,12 +291,12 @@ impl Target {
 
     /// Records a failure of the socket or the connection.
     fn record_failure(&self, reason: Reason) {
-        *self.trouble() = Some(Trouble { source: reason.cause, ..self.new_trouble(false, reason.text) });
+        *self.trouble() = Some(Trouble { source: reason.cause, ..self.new_trouble(reason.text) });
     }
 
-    fn new_trouble(&self, answered: bool, reason: String) -> Trouble {
+    fn new_trouble(&self, reason: String) -> Trouble {
         self.has_trouble.store(true, Ordering::Relaxed);
-        Trouble::new(&self.endpoint, answered, reason)
+        Trouble::unanswered(&self.endpoint, reason)
     }
 
     fn trouble(&self) -> MutexGuard<'_, Option<Trouble>> {
@@ -346,7 +346,7 @@ impl ConnectionRef<'_> {
 
     /// Records a temporary error response. It is kept until the member recovers, so that deadline errors can report it.
     pub(crate) fn refused(self, message: &str) {
-        *self.target.trouble() = Some(self.target.new_trouble(true, message.to_owned()));
+        *self.target.trouble() = Some(Trouble { answered: true, ..self.target.new_trouble(message.to_owned()) });
     }
 
     /// Records a timeout and releases the connection. The next attempt dials again.

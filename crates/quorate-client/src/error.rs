@@ -147,10 +147,16 @@ pub struct Trouble {
 }
 
 impl Trouble {
-    /// Creates a failure without an underlying error. Only Quorate's own programs need this.
+    /// An endpoint that has not responded. Only Quorate's own programs need this.
     #[doc(hidden)]
-    pub fn new(endpoint: impl Into<String>, answered: bool, reason: impl Into<String>) -> Self {
-        Self { endpoint: endpoint.into(), answered, reason: reason.into(), source: Cause::default() }
+    pub fn unanswered(endpoint: impl Into<String>, reason: impl Into<String>) -> Self {
+        Self { endpoint: endpoint.into(), answered: false, reason: reason.into(), source: Cause::default() }
+    }
+
+    /// A member that has responded with an error. Only Quorate's own programs need this.
+    #[doc(hidden)]
+    pub fn refused(endpoint: impl Into<String>, reason: impl Into<String>) -> Self {
+        Self { answered: true, ..Self::unanswered(endpoint, reason) }
     }
 
     /// The underlying error of the socket or the connection, if there is one.

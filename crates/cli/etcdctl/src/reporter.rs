@@ -84,5 +84,5 @@ async fn bad_health(member: &Client) -> Option<Trouble> {
     let call = Call { path: path::HEALTH_CHECK, metadata: Vec::new(), deadline, is_repeatable: false };
     let health = HealthCheckResponse::decode(member.relay(&call, Bytes::new()).await.ok()?).ok()?;
     let endpoint = member.endpoints().first()?.clone();
-    (health.status() == ServingStatus::NotServing).then(|| Trouble::new(endpoint, true, NOT_SERVING))
+    (health.status() == ServingStatus::NotServing).then(|| Trouble::refused(endpoint, NOT_SERVING))
 }

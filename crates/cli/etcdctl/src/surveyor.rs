@@ -114,7 +114,7 @@ impl Surveyor {
                     return Err(Failure::from(error).exiting(Exit::BadConnection));
                 }
                 Err(error) => {
-                    troubles.push(Trouble::new(endpoint.clone(), false, probe::reason(&error)));
+                    troubles.push(Trouble::unanswered(endpoint.clone(), probe::reason(&error)));
                 }
             }
         }

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use crate::support::{
-    Answer, NO_LEADER, SHORT_TIMEOUT, Server, body, client, clock, dead, frame, trouble, unresponsive, user,
-};
+use crate::support::{Answer, NO_LEADER, SHORT_TIMEOUT, Server, body, client, clock, dead, frame, unresponsive, user};
 use proto::etcdserverpb::{
     AuthenticateResponse, LeaseKeepAliveResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
     WatchCreateRequest,
 };
-use quorate_client::{Client, Code, Config, Credentials, Error};
+use quorate_client::{Client, Code, Config, Credentials, Error, Trouble};
 
 #[tokio::test]
 async fn a_read_is_retried_while_unavailable() {
@@ -65,7 +63,22 @@ async fn a_deadline_reports_the_last_error_response() {
     let client = client(&[&server.endpoint]).with_timeout(Some(SHORT_TIMEOUT));
     let error = client.range(RangeRequest::default()).await.unwrap_err();
     assert!(server.requests() > 1, "the call was retried");
-    assert_eq!(error, Error::timed_out(vec![trouble(&server.endpoint, true, "etcdserver: no leader")]));
+    assert_eq!(error, Error::timed_out(vec![Trouble::refused(&server.endpoint, "etcdserver: no leader")]));
+}
+
+/// An attempt that begins at the deadline sends no message, but the server may still respond to its headers.
+#[tokio::test]
+async fn a_deadline_at_any_moment_of_a_retry_reports_the_last_error_response() {
+    clock::start();
+    let server = Server::new(|_, _, _| NO_LEADER).await;
+    let client = client(&[&server.endpoint]);
+    let expected = Error::timed_out(vec![Trouble::refused(&server.endpoint, "etcdserver: no leader")]);
+    for timeout in [SHORT_TIMEOUT].into_iter().chain((10..50).map(Duration::from_millis)) {
+        // Each call pauses for the same time, so one of the deadlines meets its second attempt.
+        fastrand::seed(1);
+        let error = client.clone().with_timeout(Some(timeout)).range(RangeRequest::default()).await.unwrap_err();
+        assert_eq!(error, expected, "{timeout:?}");
+    }
 }
 
 #[tokio::test]
@@ -76,7 +89,7 @@ async fn a_deadline_names_the_pending_endpoint_for_every_kind_of_call() {
         _ => Answer::Silence,
     })
     .await;
-    let timeout_at = |endpoint: &str| Error::timed_out(vec![trouble(endpoint, false, "no answer in time")]);
+    let timeout_at = |endpoint: &str| Error::timed_out(vec![Trouble::unanswered(endpoint, "no answer in time")]);
     let error = user(&[&silent.endpoint]).put(PutRequest::default()).await.unwrap_err();
     assert_eq!((error, silent.requests()), (timeout_at(&silent.endpoint), 2));
     let streamed =

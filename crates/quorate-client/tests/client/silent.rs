@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::support::{Answer, SHORT_TIMEOUT, Server, body, client, clock, frame, trouble, unresponsive, user};
+use crate::support::{Answer, SHORT_TIMEOUT, Server, body, client, clock, frame, unresponsive, user};
 use proto::etcdserverpb::{AuthenticateResponse, LeaseKeepAliveResponse, PutRequest, PutResponse, RangeRequest};
-use quorate_client::{Client, Config, Error};
+use quorate_client::{Client, Config, Error, Trouble};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
@@ -61,7 +61,7 @@ async fn an_endpoint_that_stops_responding_gets_only_one_call() {
             break error;
         }
     };
-    assert_eq!(error, Error::timed_out(vec![trouble(&stopped.endpoint, false, "no answer in time")]));
+    assert_eq!(error, Error::timed_out(vec![Trouble::unanswered(&stopped.endpoint, "no answer in time")]));
     for _ in 0..4 {
         client.put(PutRequest::default()).await.unwrap();
     }
@@ -78,7 +78,7 @@ async fn the_dial_timeout_covers_the_handshake() {
         let client = Client::new(config).unwrap().with_timeout(Some(SHORT_TIMEOUT));
         let error = client.put(PutRequest::default()).await.unwrap_err();
         let reason = "it accepts connections but does not respond; is it stopped, or not ready yet?";
-        assert_eq!(error, Error::timed_out(vec![trouble(&endpoint, false, reason)]));
+        assert_eq!(error, Error::timed_out(vec![Trouble::unanswered(&endpoint, reason)]));
     }
 }
 
@@ -103,7 +103,7 @@ async fn an_endpoint_without_http2_is_skipped() {
     let alone = client(&[&other]).with_timeout(Some(SHORT_TIMEOUT));
     let error = alone.put(PutRequest::default()).await.unwrap_err();
     let reason = "it does not speak HTTP/2; is it etcd, or does it expect TLS (https://)?";
-    assert_eq!(error, Error::timed_out(vec![trouble(&other, false, reason)]));
+    assert_eq!(error, Error::timed_out(vec![Trouble::unanswered(&other, reason)]));
 }
 
 /// The timeout covers a whole streamed response, not only its first chunk.
@@ -114,7 +114,7 @@ async fn a_timeout_within_a_response_names_the_endpoint() {
         Server::new(|_, _, _| Answer::Partial(frame(&proto::etcdserverpb::RangeStreamResponse::default()))).await;
     let client = client(&[&server.endpoint]).with_timeout(Some(SHORT_TIMEOUT));
     let error = client.range_stream(RangeRequest::default()).await.unwrap_err();
-    let expected = vec![trouble(&server.endpoint, false, "no answer in time")];
+    let expected = vec![Trouble::unanswered(&server.endpoint, "no answer in time")];
     assert_eq!((error, server.requests()), (Error::timed_out(expected), 1));
 }
 

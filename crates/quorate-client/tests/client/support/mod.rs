@@ -19,7 +19,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
-use quorate_client::{Client, Code, Config, Credentials, Trouble};
+use quorate_client::{Client, Code, Config, Credentials};
 use socket::{Listener, Socket};
 use tls::{ServerSettings, Stream};
 use tokio::net::{TcpListener, UnixListener};
@@ -218,10 +218,6 @@ pub fn user(endpoints: &[&str]) -> Client {
     config.credentials = Some(Credentials::user("root", "secret"));
     config.timeout = Some(SHORT_TIMEOUT);
     Client::new(config).unwrap()
-}
-
-pub fn trouble(endpoint: &str, answered: bool, reason: &str) -> Trouble {
-    Trouble::new(endpoint, answered, reason)
 }
 
 /// A listener that accepts connections and sends nothing.
