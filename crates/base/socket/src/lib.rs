@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-/// The usual pause after `accept` has failed.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Without a free file descriptor, a connection stays in the queue, so a loop that does not pause would spin.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// A connected socket.
 #[derive(Debug)]
@@ -155,19 +155,17 @@ impl Listener {
             Listener::Unix(listener) => listener.accept().await.map(|(stream, _)| Socket::Unix(stream)),
         }
     }
-}
 
-/// The connection, if `accept` has succeeded. Otherwise this reports the error and pauses, and the caller tries again.
-///
-/// Without a free file descriptor, the connection stays in the queue, so a loop that does not pause would spin.
-pub async fn accepted_or_pause<T>(
-    accepted: io::Result<T>,
-    pause: Duration,
-    report: impl FnOnce(io::Error),
-) -> Option<T> {
-    if let Ok(connection) = accepted.map_err(report) {
-        return Some(connection);
+    /// The next connection. This reports each failure to accept one, and tries again. It is cancel safe.
+    pub async fn next(&self, mut report: impl FnMut(io::Error)) -> Socket {
+        loop {
+            match self.accept().await {
+                Ok(socket) => return socket,
+                // The runtime is about to drop this task, and its timers would panic.
+                Err(error) if tokio::runtime::is_rt_shutdown_err(&error) => return std::future::pending().await,
+                Err(error) => report(error),
+            }
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+        }
     }
-    tokio::time::sleep(pause).await;
-    None
 }

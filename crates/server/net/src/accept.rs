@@ -8,7 +8,6 @@ use super::rejected::Rejections;
 use crate::connections::{Pool, Slot};
 use crate::edge::Edge;
 use crate::hidden;
-use socket::{ACCEPT_PAUSE, accepted_or_pause};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -54,10 +53,6 @@ pub async fn accept<F, S>(
     let mut throttle = Throttle::new(WARNING_INTERVAL);
     let mut end = pin!(shutdown_signal(stopped.clone()));
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = &mut end => return,
-        };
         let warn = |error: std::io::Error| {
             if let Some(suppressed) = throttle.due(&error.to_string(), Instant::now()) {
                 tracing::warn!(
@@ -67,10 +62,9 @@ pub async fn accept<F, S>(
                 );
             }
         };
-        let Some(socket) = accepted_or_pause(accepted, ACCEPT_PAUSE, warn).await else { continue };
-        // While this connection waits, further ones stay in the accept queue.
-        let mut slot = tokio::select! {
-            slot = pool.admit(limit) => slot,
+        // While this connection waits for a slot, further ones stay in the accept queue.
+        let (socket, mut slot) = tokio::select! {
+            admitted = async { (listener.next(warn).await, pool.admit(limit).await) } => admitted,
             () = &mut end => return,
         };
         let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());

@@ -16,7 +16,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use net::connections::{PEERS, PEERS_MAX, Slot, SlotId};
 use net::{Rejections, TlsAcceptor, TlsMode, http1, open_stream};
-use socket::{ACCEPT_PAUSE, Listener, Socket, accepted_or_pause};
+use socket::{Listener, Socket};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -77,14 +77,12 @@ impl Callback {
     }
 
     async fn accept(&self) -> (Socket, TlsMode, Slot) {
-        while !self.listeners.is_empty() {
-            let accepting = self.listeners.iter().map(|(listener, _)| Box::pin(listener.accept()));
-            let (accepted, number, _) = select_all(accepting).await;
-            if let Some(socket) = accepted_or_pause(accepted, ACCEPT_PAUSE, drop).await {
-                return (socket, self.listeners[number].1.clone(), PEERS.admit(PEERS_MAX).await);
-            }
+        if self.listeners.is_empty() {
+            return pending().await;
         }
-        pending().await
+        let accepting = self.listeners.iter().map(|(listener, _)| Box::pin(listener.next(drop)));
+        let (socket, number, _) = select_all(accepting).await;
+        (socket, self.listeners[number].1.clone(), PEERS.admit(PEERS_MAX).await)
     }
 }
 

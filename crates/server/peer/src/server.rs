@@ -20,9 +20,8 @@ use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, ResponseHeader};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use raft::MessageKind;
-use socket::{ACCEPT_PAUSE, Listener, accepted_or_pause};
+use socket::Listener;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::runtime::is_rt_shutdown_err;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -62,16 +61,12 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
     let security = Arc::new(tls.map_or(TlsMode::Plain, TlsMode::Tls));
     loop {
         while connections.try_join_next().is_some() {}
-        let accepted = listener.accept().await;
-        if accepted.as_ref().is_err_and(is_rt_shutdown_err) {
-            return;
-        }
         let warn = |error: std::io::Error| {
             if let Some(suppressed) = warnings.due("", Instant::now()) {
                 tracing::warn!(%error, "suppressed-lines" = suppressed, "failed to accept a connection of a peer");
             }
         };
-        let Some(socket) = accepted_or_pause(accepted, ACCEPT_PAUSE, warn).await else { continue };
+        let socket = listener.next(warn).await;
         let mut slot = PEERS.admit(PEERS_MAX).await;
         let (transport, security, id) = (transport.clone(), security.clone(), slot.id());
         connections.spawn(async move {

@@ -1,7 +1,7 @@
 //! `etcd gateway`: forwards TCP connections to the members. It does not read what they carry.
 
 use net::Dialer;
-use socket::{ACCEPT_PAUSE, Listener, Socket, accepted_or_pause};
+use socket::{Listener, Socket};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -58,7 +58,7 @@ pub async fn serve(listener: Listener, targets: Vec<Target>, retry_delay: Durati
                 tracing::warn!(%error, "cannot accept a client's connection");
             }
         };
-        let Some(socket) = accepted_or_pause(listener.accept().await, ACCEPT_PAUSE, warn).await else { continue };
+        let socket = listener.next(warn).await;
         let gateway = gateway.clone();
         tokio::spawn(async move {
             gateway.forward(socket).await;

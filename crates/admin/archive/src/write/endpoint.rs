@@ -11,7 +11,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use socket::accepted_or_pause;
+use socket::Listener;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
@@ -22,16 +22,14 @@ const AGE_MAX: Duration = Duration::from_secs(60);
 const CONNECTIONS_MAX: usize = 64;
 /// A connection has one request, which must arrive in this time.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Never returns.
 pub async fn serve<T>(listener: Option<TcpListener>, context: &Context) -> T {
-    let Some(listener) = listener else { return pending().await };
+    let Some(listener) = listener.map(Listener::Tcp) else { return pending().await };
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
-                let Some((socket, _)) = accepted_or_pause(accepted, ACCEPT_PAUSE, drop).await else { continue };
+            socket = listener.next(drop), if connections.len() < CONNECTIONS_MAX => {
                 let service = service_fn(async |request| Ok::<_, Infallible>(page(request.uri().path(), context)));
                 let served = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(socket), service);
                 connections.push(timeout(REQUEST_TIMEOUT, served));
