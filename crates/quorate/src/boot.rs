@@ -104,6 +104,7 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
         store::Settings { hindsight, ..store_settings(config, plan.identity) },
     )
     .map_err(|fault| match &fault {
+        // Released programs match `Fault` exhaustively, so this case cannot have a variant or a field of its own.
         member::Fault::Incomplete { what, .. } if what.contains(member::boot::dirs::PROGRESS) => {
             errors::lost_logs(config, fault)
         }

@@ -3,6 +3,7 @@
 
 use crate::verify::Refusal;
 use rustls::{AlertDescription, PeerMisbehaved};
+use std::error::Error;
 use std::io;
 use std::time::Duration;
 
@@ -36,6 +37,26 @@ impl From<HandshakeError> for Rejected {
     }
 }
 
+/// An error of rustls that [`explain`] has described.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Mismatch(String);
+
+/// Whether a connection failed because the certificates or the TLS settings of its two sides do not fit together. A
+/// connection that is lost or slow during its handshake does not count, because it needs another remedy.
+pub fn is_mismatch(error: &(dyn Error + 'static)) -> bool {
+    // The `source` of an I/O error skips the error that it wraps.
+    if let Some(inner) = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        return is_mismatch(inner);
+    }
+    match error.downcast_ref() {
+        Some(HandshakeError::Refused(_)) => true,
+        Some(HandshakeError::Failed(cause)) => is_mismatch(cause),
+        Some(HandshakeError::TimedOut(_)) => false,
+        None => error.is::<Mismatch>() || error.source().is_some_and(is_mismatch),
+    }
+}
+
 /// Replaces common rustls errors with actionable messages. Other errors are unchanged.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let message = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
@@ -58,7 +79,7 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
         Some(rustls::Error::PeerIncompatible(reason)) => format!("no version or cipher suite in common ({reason:?})"),
         _ => return error,
     };
-    io::Error::new(error.kind(), message)
+    io::Error::new(error.kind(), Mismatch(message))
 }
 
 /// What etcd logs for a refusal, with a separator.
@@ -112,4 +133,19 @@ fn describe_alert(alert: AlertDescription) -> Option<(&'static str, &'static str
         AlertDescription::NoApplicationProtocol => ("no application protocol", "no application protocol in common"),
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mismatch_is_found_by_its_type_within_other_errors() {
+        let alert = || explain(io::Error::other(rustls::Error::AlertReceived(AlertDescription::UnknownCA)));
+        assert!(is_mismatch(&alert()));
+        assert!(is_mismatch(&io::Error::other(HandshakeError::Failed(alert()))));
+        assert!(!is_mismatch(&io::Error::other(alert().to_string())));
+        assert!(!is_mismatch(&HandshakeError::Failed(explain(io::ErrorKind::ConnectionReset.into()))));
+        assert!(!is_mismatch(&HandshakeError::TimedOut(Duration::from_secs(10))));
+    }
 }

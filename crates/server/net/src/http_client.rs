@@ -30,6 +30,8 @@ pub enum RequestError {
         url: String,
         /// The cause.
         reason: String,
+        /// See [`tls::is_mismatch`].
+        is_tls_mismatch: bool,
     },
     /// The connection was lost, or the response is invalid.
     #[error("request to {url} failed: {reason}")]
@@ -38,18 +40,31 @@ pub enum RequestError {
         url: String,
         /// The cause.
         reason: String,
+        /// See [`tls::is_mismatch`].
+        is_tls_mismatch: bool,
     },
 }
 
 impl RequestError {
     /// No connection was established.
     pub fn unreachable(url: &str, reason: impl ToString) -> Self {
-        RequestError::Unreachable { url: url.to_owned(), reason: reason.to_string() }
+        RequestError::Unreachable { url: url.to_owned(), reason: reason.to_string(), is_tls_mismatch: false }
     }
 
     /// The request may have been sent.
     pub fn failed(url: &str, reason: impl ToString) -> Self {
-        RequestError::Failed { url: url.to_owned(), reason: reason.to_string() }
+        RequestError::Failed { url: url.to_owned(), reason: reason.to_string(), is_tls_mismatch: false }
+    }
+
+    /// See [`tls::is_mismatch`]. With TLS 1.3, a client learns only at its first request that it was rejected.
+    pub fn is_tls_mismatch(&self) -> bool {
+        let (RequestError::Unreachable { is_tls_mismatch, .. } | RequestError::Failed { is_tls_mismatch, .. }) = self;
+        *is_tls_mismatch
+    }
+
+    fn of_dial(url: &str, error: &std::io::Error) -> Self {
+        let is_tls_mismatch = tls::is_mismatch(error);
+        RequestError::Unreachable { url: url.to_owned(), reason: error.to_string(), is_tls_mismatch }
     }
 
     /// The error's text without the URL.
@@ -72,7 +87,7 @@ impl RequestError {
         if url.starts_with("https:") && error.is_incomplete_message() {
             reason.push_str("; if the peer rejected this member's certificate, the peer's log has the reason");
         }
-        RequestError::failed(url, reason)
+        RequestError::Failed { url: url.to_owned(), reason, is_tls_mismatch: tls::is_mismatch(error) }
     }
 }
 
@@ -93,7 +108,7 @@ impl Connection {
         Box::pin(async move {
             let stream = match tokio::time::timeout(dial_timeout, dialer.dial(url)).await {
                 Ok(Ok(stream)) => WriteTimeout::over(stream, write_timeout),
-                Ok(Err(error)) => return Err(RequestError::unreachable(url, error)),
+                Ok(Err(error)) => return Err(RequestError::of_dial(url, &error)),
                 Err(_) => return Err(RequestError::unreachable(url, "dial timed out")),
             };
             Connection::over(url, stream).await
@@ -194,7 +209,7 @@ pub fn get<'a>(
 ) -> BoxFuture<'a, Result<Response<Bytes>, GetError>> {
     Box::pin(async move {
         let exchange = async {
-            let stream = dialer.dial(url).await.map_err(|error| RequestError::unreachable(url, error))?;
+            let stream = dialer.dial(url).await.map_err(|error| RequestError::of_dial(url, &error))?;
             let mut connection = Connection::over(url, stream).await?;
             read_limited(url, connection.request(request(Method::GET, url, path, no_body())).await?, 1 << 20).await
         };

@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 
 use super::headers::set;
 use super::outbox::Inbox;
-use super::remote::{Remote, count, is_bound};
+use super::remote::{LinkError, Remote, count, is_bound};
 use super::transport::Transport;
 use super::{refusals, wire};
 use net::http_client::{self, Connection, RequestError};
@@ -37,6 +37,12 @@ pub(super) enum PostError {
     NoUrl,
 }
 
+impl LinkError for PostError {
+    fn is_tls_mismatch(&self) -> bool {
+        matches!(self, PostError::Request(error) if error.is_tls_mismatch())
+    }
+}
+
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>, inbox: Inbox) {
     let inbox = Arc::new(Mutex::new(inbox));
     for _ in 0..WORKERS {
@@ -52,7 +58,7 @@ async fn work(transport: Weak<Transport>, remote: Arc<Remote>, inbox: Arc<Mutex<
         match post(&transport, &remote, &mut connection, &message).await {
             Ok(()) => remote.activate(),
             Err(error) => {
-                remote.deactivate("post", &error.to_string());
+                remote.deactivate("post", &error);
                 count(&remote.counters.sent_failures, 1);
                 if matches!(error, PostError::Removed) {
                     transport.local.removed(remote.id);

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::frame::{Decoder, FrameError, Received, StreamKind};
 use super::membership::FetchError;
-use super::remote::{Remote, count};
+use super::remote::{LinkError, Remote, count};
 use super::transport::Transport;
 use super::{headers, other_histories, overdue, refusals};
 use net::http_client::{self, Connection, RequestError};
@@ -45,6 +45,18 @@ enum StreamError {
     Members(#[from] FetchError),
     #[error("no URL is known")]
     NoUrl,
+}
+
+impl LinkError for StreamError {
+    fn is_tls_mismatch(&self) -> bool {
+        match self {
+            StreamError::Request(error)
+            | StreamError::Members(FetchError::Request(http_client::GetError::Request(error))) => {
+                error.is_tls_mismatch()
+            }
+            _ => false,
+        }
+    }
 }
 
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
@@ -88,9 +100,9 @@ async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: S
             StreamError::End => {}
             StreamError::Removed => {
                 transport.local.removed(remote.id);
-                remote.deactivate("dial", &failure.to_string());
+                remote.deactivate("dial", &failure);
             }
-            _ => remote.deactivate(kind.title(), &failure.to_string()),
+            _ => remote.deactivate(kind.title(), &failure),
         }
         let due = attempt + transport.timeouts.redial;
         drop(transport);

@@ -108,6 +108,13 @@ struct Active {
     since: Option<Instant>,
     /// The error of the last attempt, while the peer is unreachable.
     last_error: Option<String>,
+    is_tls_mismatch: bool,
+}
+
+/// Why a stream, a message or a snapshot did not reach a peer.
+pub(super) trait LinkError: std::error::Error {
+    /// Whether the certificates or the TLS settings of the two members do not fit together.
+    fn is_tls_mismatch(&self) -> bool;
 }
 
 /// The result of sending a message.
@@ -335,14 +342,15 @@ impl Remote {
     pub fn activate(&self) {
         let mut active = self.active.lock();
         if active.since.is_none() {
-            *active = Active { since: Some(Instant::now()), last_error: None };
+            *active = Active { since: Some(Instant::now()), ..Active::default() };
             tracing::info!("peer-id" = %self.id.hex(), "peer became active");
         }
     }
 
     /// Marks the peer as unreachable. Logs a warning only if it was reachable before.
-    pub fn deactivate(&self, action: &str, reason: &str) {
-        let failed = Active { since: None, last_error: Some(reason.to_owned()) };
+    pub fn deactivate(&self, action: &str, error: &dyn LinkError) {
+        let reason = error.to_string();
+        let failed = Active { since: None, last_error: Some(reason.clone()), is_tls_mismatch: error.is_tls_mismatch() };
         let was_active = std::mem::replace(&mut *self.active.lock(), failed).since.is_some();
         let id = self.id.hex();
         if was_active {
@@ -369,6 +377,12 @@ impl Remote {
     /// The error of the last attempt, while the peer is unreachable.
     pub fn last_error(&self) -> Option<String> {
         self.active.lock().last_error.clone()
+    }
+
+    /// The same, if TLS caused it.
+    pub fn tls_error(&self) -> Option<String> {
+        let active = self.active.lock();
+        active.last_error.clone().filter(|_| active.is_tls_mismatch)
     }
 
     pub fn add_task(&self, task: AbortHandle) {

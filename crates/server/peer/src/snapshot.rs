@@ -23,7 +23,7 @@ use super::frame;
 use super::headers::set;
 use super::local::{SnapshotSink, SnapshotWriter};
 use super::pipeline::{self, PostError};
-use super::remote::{Remote, count};
+use super::remote::{LinkError, Remote, count};
 use super::transport::{Rejected, Sender, Transport};
 use net::http_client::{self, Connection};
 
@@ -56,7 +56,7 @@ pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Me
             }
             Err(error) => {
                 tracing::warn!("remote-peer-id" = %id, error = %error, "failed to send database snapshot");
-                remote.deactivate("post", &error.to_string());
+                remote.deactivate("post", error);
                 count(&remote.counters.sent_failures, 1);
                 if matches!(error, SendError::Post(PostError::Removed)) {
                     task_transport.local.removed(remote.id);
@@ -75,6 +75,12 @@ enum SendError {
     Create(io::Error),
     #[error(transparent)]
     Post(#[from] PostError),
+}
+
+impl LinkError for SendError {
+    fn is_tls_mismatch(&self) -> bool {
+        matches!(self, SendError::Post(error) if error.is_tls_mismatch())
+    }
 }
 
 async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message) -> Result<(Index, u64), SendError> {

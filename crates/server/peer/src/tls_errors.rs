@@ -22,8 +22,7 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_millis(200);
 /// See [`Peers::tls_errors`](crate::Peers::tls_errors).
 pub(super) fn outgoing(transport: &Transport) -> BTreeMap<MemberId, String> {
     let remotes = transport.remotes.load();
-    let errors = remotes.members.iter().filter_map(|(id, remote)| Some((*id, remote.last_error()?)));
-    errors.filter(|(_, error)| is_about_tls(error)).collect()
+    remotes.members.iter().filter_map(|(id, remote)| Some((*id, remote.tls_error()?))).collect()
 }
 
 /// See [`Peers::rejections`](crate::Peers::rejections).
@@ -55,9 +54,4 @@ async fn rejection_of(url: &str, rejected: Vec<(IpAddr, String)>) -> Option<Stri
     let is_at = |host: IpAddr, own: &SocketAddr| own.ip() == host || (own.ip().is_loopback() && host.is_loopback());
     let (host, reason) = rejected.into_iter().find(|(host, _)| addresses.iter().any(|own| is_at(*host, own)))?;
     Some(format!("{host}: {reason}"))
-}
-
-/// A link keeps only the text of its last error.
-fn is_about_tls(error: &str) -> bool {
-    ["tls: ", "certificate of ", "does not speak TLS", " in common"].iter().any(|words| error.contains(words))
 }
