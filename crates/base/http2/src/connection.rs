@@ -96,18 +96,24 @@ pub struct Connection {
     progress: u64,
 }
 
+enum Role {
+    Server,
+    Client,
+}
+
 impl Connection {
     /// The server's end. Its settings are in the output.
     pub fn server(config: Config) -> Connection {
-        Connection::new(config, true)
+        Connection::new(config, Role::Server)
     }
 
     /// The client's end. Its preface and its settings are in the output.
     pub fn client(config: Config) -> Connection {
-        Connection::new(config, false)
+        Connection::new(config, Role::Client)
     }
 
-    fn new(config: Config, is_server: bool) -> Connection {
+    fn new(config: Config, role: Role) -> Connection {
+        let is_server = matches!(role, Role::Server);
         assert!((DEFAULT_WINDOW_BYTES..=U31_MAX).contains(&config.stream_window_bytes));
         assert!((DEFAULT_WINDOW_BYTES..=U31_MAX).contains(&config.connection_window_bytes));
         let settings = [

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use bytes::buf::Chain;
 
-use crate::frame::StreamId;
+use crate::frame::{EndStream, StreamId};
 use crate::hpack::encoder::Head;
 
 /// The part of flow control that limits the peer (RFC 9113, section 6.9).
@@ -75,12 +75,12 @@ pub enum Turn {
 }
 
 impl Stream {
-    pub fn new(receive_window_bytes: u32, is_receiving: bool) -> Stream {
+    pub fn new(receive_window_bytes: u32, remote_end: EndStream) -> Stream {
         Stream {
             send_credit: 0,
             receive_window: ReceiveWindow::new(receive_window_bytes),
             queue: VecDeque::new(),
-            is_receiving,
+            is_receiving: matches!(remote_end, EndStream::No),
             is_sending: true,
             is_scheduled: false,
             is_abandoned: false,

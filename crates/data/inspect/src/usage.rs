@@ -37,6 +37,12 @@ struct Sums {
     versions: u64,
 }
 
+/// What the name of a row stands for.
+enum Scope {
+    Key,
+    Prefix,
+}
+
 impl Sums {
     fn add(&mut self, other: Sums) {
         self.keys += other.keys;
@@ -44,7 +50,8 @@ impl Sums {
         self.versions = self.versions.saturating_add(other.versions);
     }
 
-    fn row(self, name: &[u8], is_prefix: bool) -> UsageRow {
+    fn row(self, name: &[u8], scope: Scope) -> UsageRow {
+        let is_prefix = matches!(scope, Scope::Prefix);
         UsageRow { name: name.to_vec().into(), is_prefix, keys: self.keys, bytes: self.bytes, versions: self.versions }
     }
 }
@@ -85,7 +92,7 @@ impl Usage {
         let sums = Sums { keys: 1, bytes, versions: version.unsigned_abs() };
         self.innermost().add(sums);
         if depth == 0 || self.open.len() < depth {
-            self.offer(key, false, sums);
+            self.offer(key, Scope::Key, sums);
         }
     }
 
@@ -97,7 +104,7 @@ impl Usage {
         self.shrink();
         UsageResponse {
             header: None,
-            total: Some(self.total.row(&self.request.prefix, true)),
+            total: Some(self.total.row(&self.request.prefix, Scope::Prefix)),
             omitted: self.offered - self.rows.len() as u64,
             next: self.cutoff.filter(|_| !self.request.largest_first).map(|row| row.name).unwrap_or_default(),
             rows: self.rows,
@@ -114,11 +121,11 @@ impl Usage {
         let (length, sums) = self.open.pop().expect("a prefix is open");
         self.innermost().add(sums);
         let path = std::mem::take(&mut self.path);
-        self.offer(&path[..length], true, sums);
+        self.offer(&path[..length], Scope::Prefix, sums);
         self.path = path;
     }
 
-    fn offer(&mut self, name: &[u8], is_prefix: bool, sums: Sums) {
+    fn offer(&mut self, name: &[u8], scope: Scope, sums: Sums) {
         if name < &self.request.start[..] {
             return;
         }
@@ -128,7 +135,7 @@ impl Usage {
         if self.cutoff.as_ref().is_some_and(is_worse) {
             return;
         }
-        self.rows.push(sums.row(name, is_prefix));
+        self.rows.push(sums.row(name, scope));
         self.name_bytes += name.len();
         if self.rows.len() > 2 * self.limit || self.name_bytes > 4 * NAME_BYTES_MAX {
             self.shrink();

@@ -125,10 +125,15 @@ async fn serve<F: Future<Output = Response<Body>>>(
     });
     let mut request = Request::from_parts(head, StreamBody::new(body).boxed_unsync());
     *request.method_mut() = Method::POST;
+    enum Fragment {
+        Continued,
+        Final,
+    }
     let answering = async {
         let mut answer = call(request).await.into_body();
         let mut is_within_message = false;
-        let mut frame = |data: Bytes, is_final: bool| {
+        let mut frame = |data: Bytes, fragment: Fragment| {
+            let is_final = matches!(fragment, Fragment::Final);
             let kind = if std::mem::replace(&mut is_within_message, !is_final) { Data::Continue } else { Data::Text };
             Message::Frame(SocketFrame::message(data, OpCode::Data(kind), is_final))
         };
@@ -143,15 +148,15 @@ async fn serve<F: Future<Output = Response<Body>>>(
             while !data.is_empty() {
                 let earlier = std::mem::replace(&mut held, data.split_to(data.len().min(FRAME_BYTES_MAX)));
                 if !earlier.is_empty() {
-                    outgoing.send(frame(earlier, false)).await?;
+                    outgoing.send(frame(earlier, Fragment::Continued)).await?;
                 }
             }
             if ends_line {
-                outgoing.send(frame(std::mem::take(&mut held), true)).await?;
+                outgoing.send(frame(std::mem::take(&mut held), Fragment::Final)).await?;
             }
         }
         if !held.is_empty() {
-            outgoing.send(frame(held, true)).await?;
+            outgoing.send(frame(held, Fragment::Final)).await?;
         }
         outgoing.close().await
     };

@@ -1,6 +1,6 @@
 //! The listeners of the gRPC proxy.
 
-use crate::pages;
+use crate::pages::{self, Port};
 use crate::service::Connection;
 use crate::state::Proxy;
 use fair::Flow;
@@ -30,7 +30,7 @@ pub async fn serve(endpoint: Endpoint, edge: &Edge, proxy: Arc<Proxy>, stopped: 
                     let (service, stopped) = (Arc::new(Connection::new(proxy, flow)), shutdown_signal(stopped));
                     grpc::serve_connection(accepted.stream, accepted.first, service, limits, stopped).await;
                 } else {
-                    Box::pin(serve_pages(accepted, &proxy, true, stopped)).await;
+                    Box::pin(serve_pages(accepted, &proxy, Port::Clients, stopped)).await;
                 }
             });
             slot.unless_evicted(serving).await;
@@ -49,18 +49,18 @@ pub async fn serve_metrics(endpoint: Endpoint, edge: &Edge, proxy: Arc<Proxy>, s
         stopped,
         move |accepted, mut slot, stopped| {
             let proxy = proxy.clone();
-            async move { slot.unless_evicted(pin!(serve_pages(accepted, &proxy, false, stopped))).await }
+            async move { slot.unless_evicted(pin!(serve_pages(accepted, &proxy, Port::Metrics, stopped))).await }
         },
     )
     .await;
 }
 
-async fn serve_pages(accepted: Accepted, proxy: &Proxy, has_profiles: bool, stopped: watch::Receiver<bool>) {
+async fn serve_pages(accepted: Accepted, proxy: &Proxy, port: Port, stopped: watch::Receiver<bool>) {
     let (reader, writer) = tokio::io::split(accepted.stream);
     let stream = tokio::io::join(Cursor::new(accepted.first).chain(reader), writer);
     let answer = service_fn(|request: http::Request<Incoming>| {
         let (head, _) = request.into_parts();
-        async move { Ok::<_, Infallible>(pages::answer(proxy, head.method, head.uri, has_profiles).await) }
+        async move { Ok::<_, Infallible>(pages::answer(proxy, head.method, head.uri, port).await) }
     });
     let mut builder = http1::builder(Limits::default().handshake_timeout);
     let connection = builder.title_case_headers(true).half_close(true).serve_connection(TokioIo::new(stream), answer);

@@ -14,13 +14,20 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The proxy has no user. A member that refuses its read for that reason is healthy.
 const REFUSALS: [&str; 2] = ["etcdserver: permission denied", "etcdserver: user name is empty"];
 
-pub(crate) async fn answer(proxy: &Proxy, method: Method, uri: Uri, has_profiles: bool) -> Response<Body> {
+/// Where a request has arrived. The port for metrics serves no profiles.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Port {
+    Clients,
+    Metrics,
+}
+
+pub(crate) async fn answer(proxy: &Proxy, method: Method, uri: Uri, port: Port) -> Response<Body> {
     let response = match (uri.path(), proxy.settings.profiles) {
         ("/health" | "/proxy/health", _) if method != Method::GET => method_not_allowed("GET"),
         ("/health" | "/proxy/health", _) => health(proxy).await,
         ("/metrics", _) => member_metrics(&proxy.upstream).await,
         ("/proxy/metrics", _) => metrics(telemetry::metrics::render(None)),
-        (_, Some(profiles)) if has_profiles => profiles(uri).await.unwrap_or_else(not_found),
+        (_, Some(profiles)) if port == Port::Clients => profiles(uri).await.unwrap_or_else(not_found),
         _ => not_found(),
     };
     response.map(full_body)

@@ -125,6 +125,6 @@ impl Service for Connection {
 
     async fn plain(&self, request: http::Request<HttpBody>) -> http::Response<HttpBody> {
         let (head, _) = request.into_parts();
-        pages::answer(&self.proxy, head.method, head.uri, true).await
+        pages::answer(&self.proxy, head.method, head.uri, pages::Port::Clients).await
     }
 }

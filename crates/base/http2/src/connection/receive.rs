@@ -214,7 +214,7 @@ impl Connection {
         if depends_on_itself || !(is_too_large || self.fields.is_request()) {
             return self.stream_error(id, Reason::PROTOCOL_ERROR);
         }
-        self.streams.insert(id, Stream::new(self.config.stream_window_bytes, !is_end));
+        self.streams.insert(id, Stream::new(self.config.stream_window_bytes, is_end.into()));
         if is_too_large {
             self.send_headers(id, Head::default().with(":status", b"431"), EndStream::Yes);
             self.abandon(id);

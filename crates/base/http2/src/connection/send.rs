@@ -28,7 +28,7 @@ impl Connection {
             return None;
         }
         self.last_stream = (self.last_stream + 1) | 1;
-        self.streams.insert(self.last_stream, Stream::new(self.config.stream_window_bytes, true));
+        self.streams.insert(self.last_stream, Stream::new(self.config.stream_window_bytes, EndStream::No));
         self.send_headers(self.last_stream, head, end);
         Some(self.last_stream)
     }
