@@ -57,6 +57,8 @@ functions! {
     Url::has_same_address(&Url, &Url) -> bool;
     Url::check_listen(&Url) -> Result<(), ParseError>;
     Url::check_advertise(&Url) -> Result<(), ParseError>;
+    Record::new(Level, &str) -> Record;
+    logging::Rotation::read(&str) -> Result<logging::Rotation, String>;
     Level::parse(&str) -> Option<Level>;
     Level::names() -> [&'static str; 7];
     Level::name(Level) -> &'static str;
@@ -227,6 +229,15 @@ fn consuming_futures_are_static(config: Config, server: Server) -> impl Send + '
 
 const _: () = {
     let _ = consuming_futures_are_static;
+    let _ = |record: Record| -> Record { record.with("number", 1).with("text", "a") };
+    let _ = |config: &mut Config| {
+        config.auth = Default::default();
+        (
+            config.auth.clone() == config.auth,
+            config.auth.tokens.clone() == config.auth.tokens,
+            format!("{:?}", config.auth),
+        )
+    };
     // The types of the first two arguments cannot be named.
     let _ = |values, read| -> Result<Config, String> { Config::new(values, read, &mut Vec::<Record>::new()) };
 };
