@@ -90,7 +90,7 @@ fn infer_owner(
     let [event] = events else { return None };
     let key = &event.kv.as_ref()?.key;
     let index = owners.take_deletion(key)?;
-    debug_assert!(matches!(history.ops[index].request, Request::Delete(_)));
+    assert!(matches!(history.ops[index].request, Request::Delete(_)));
     Some(Owner::Op(index))
 }
 

@@ -55,10 +55,14 @@ fn invalid_arguments_and_unknown_names() {
         ("role", "add delete get list grant-permission revoke-permission"),
     ] {
         for command in commands.split(' ') {
+            let [ours, mut theirs] = pair.both(&format!("{group} {command} --help"));
             // etcd's help has the meaning of `--interactive` reversed.
-            if !matches!((group, command), ("user", "add" | "passwd")) {
-                pair.same(&format!("{group} {command} --help"));
+            for start in ["If true, read", "Read"] {
+                let reversed = format!("{start} password from stdin instead of interactive terminal");
+                let corrected = "Ask for the password twice; if false, read one word from stdin";
+                theirs.stdout = theirs.text().replace(&reversed, corrected).into();
             }
+            assert_eq!(ours, theirs, "{group} {command}");
             pair.same(&format!("{group} {command}"));
             pair.same(&format!("{group} {command} a b c"));
         }
