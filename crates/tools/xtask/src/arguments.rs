@@ -26,7 +26,7 @@ pub enum Task {
     },
     /// Writes the generated pages of the manual, formats the code and fixes simple lints
     Fix,
-    /// Writes the manual's pages of flags and commands from deploy/commands.json
+    /// Writes the manual's pages of flags, commands and metrics
     Reference,
     /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,
