@@ -254,10 +254,12 @@ impl Target {
             link.generation += 1;
             link.failed_in_a_row = 0;
         }
-        // An error response stays recorded until the member responds differently.
-        if self.trouble().as_ref().is_some_and(|trouble| !trouble.answered) {
-            self.clear_trouble();
-        }
+        self.clear_unanswered();
+    }
+
+    /// Records that the member was reached. An error response stays until it responds differently.
+    fn clear_unanswered(&self) {
+        self.change_trouble(|earlier| earlier.filter(|it| it.answered));
     }
 
     fn on_dial_failed(&self, reason: Reason) {
@@ -280,23 +282,27 @@ impl Target {
 
     /// Records a timeout. An earlier reason is more specific, so it is kept.
     fn timed_out(&self) {
-        self.trouble().get_or_insert_with(|| self.new_trouble(NO_ANSWER.to_owned()));
+        self.change_trouble(|earlier| earlier.or_else(|| Some(Trouble::unanswered(&self.endpoint, NO_ANSWER))));
     }
 
     fn clear_trouble(&self) {
-        if self.has_trouble.swap(false, Ordering::Relaxed) {
-            *self.trouble() = None;
+        if self.has_trouble.load(Ordering::Relaxed) {
+            self.change_trouble(|_| None);
         }
     }
 
     /// Records a failure of the socket or the connection.
     fn record_failure(&self, reason: Reason) {
-        *self.trouble() = Some(Trouble { source: reason.cause, ..self.new_trouble(reason.text) });
+        self.change_trouble(|_| {
+            Some(Trouble { source: reason.cause, ..Trouble::unanswered(&self.endpoint, reason.text) })
+        });
     }
 
-    fn new_trouble(&self, reason: String) -> Trouble {
-        self.has_trouble.store(true, Ordering::Relaxed);
-        Trouble::unanswered(&self.endpoint, reason)
+    /// The flag changes under the lock, or concurrent calls could leave a trouble that no success clears.
+    fn change_trouble(&self, change: impl FnOnce(Option<Trouble>) -> Option<Trouble>) {
+        let mut trouble = self.trouble();
+        *trouble = change(trouble.take());
+        self.has_trouble.store(trouble.is_some(), Ordering::Relaxed);
     }
 
     fn trouble(&self) -> MutexGuard<'_, Option<Trouble>> {
@@ -322,13 +328,20 @@ impl ConnectionRef<'_> {
         let Error::Status(Status { code, .. }) = error else {
             match broken {
                 Some(_) => self.timed_out(),
-                None => self.refused(status.message()),
+                // The member was reached, so only an earlier response can say more.
+                None => self.target.change_trouble(|earlier| {
+                    earlier
+                        .filter(|it| it.answered)
+                        .or_else(|| Some(Trouble::refused(&self.target.endpoint, status.message())))
+                }),
             }
             return error;
         };
         let Some(mut reason) = broken else {
             match not_ready(status) {
                 Some(reason) => self.refused(reason),
+                // The member has not recovered, and another call may need its earlier response to explain a timeout.
+                None if code == Code::Unavailable => self.target.clear_unanswered(),
                 None => self.answered(),
             }
             return error;
@@ -346,7 +359,7 @@ impl ConnectionRef<'_> {
 
     /// Records a temporary error response. It is kept until the member recovers, so that deadline errors can report it.
     pub(crate) fn refused(self, message: &str) {
-        *self.target.trouble() = Some(Trouble { answered: true, ..self.target.new_trouble(message.to_owned()) });
+        self.target.change_trouble(|_| Some(Trouble::refused(&self.target.endpoint, message)));
     }
 
     /// Records a timeout and releases the connection. The next attempt dials again.

@@ -29,7 +29,7 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The next chunk, or `None` after the last one. Cancel safe.
+    /// The next chunk, or `None` after the last one. After an error, each call returns it again. Cancel safe.
     pub async fn recv(&mut self) -> Result<Option<SnapshotResponse>> {
         self.reader.recv().await
     }
@@ -57,15 +57,14 @@ impl Source for Chunks {
 
     fn step(&mut self) -> BoxFuture<'_, Step<SnapshotResponse>> {
         Box::pin(async {
+            if let Some(failure) = &self.failure {
+                return Err(failure.clone());
+            }
             if let Some(first) = self.first.take() {
                 return Ok(Some(first));
             }
             self.rest.message().await.map_err(|status| self.failure.insert(self.from.failed(&status)).clone())
         })
-    }
-
-    fn end_error(&self) -> Option<Error> {
-        self.failure.clone()
     }
 }
 

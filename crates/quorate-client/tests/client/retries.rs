@@ -64,6 +64,9 @@ async fn a_deadline_reports_the_last_error_response() {
     let error = client.range(RangeRequest::default()).await.unwrap_err();
     assert!(server.requests() > 1, "the call was retried");
     assert_eq!(error, Error::timed_out(vec![Trouble::refused(&server.endpoint, "etcdserver: no leader")]));
+    let troubles = client.troubles();
+    client.put(PutRequest::default()).await.unwrap_err();
+    assert_eq!(client.troubles(), troubles, "a refused write leaves the reason for the reads that still wait");
 }
 
 /// An attempt that begins at the deadline sends no message, but the server may still respond to its headers.

@@ -80,6 +80,7 @@ async fn a_snapshot_that_has_failed_never_ends_like_a_complete_one() {
     snapshot.recv().await.unwrap().unwrap();
     server.disconnect_all();
     let failure = snapshot.recv().await.unwrap_err();
+    assert_eq!(snapshot.recv().await.unwrap_err(), failure);
     assert_eq!(outcomes(snapshot).await, [Some(failure.kind())]);
 }
 
