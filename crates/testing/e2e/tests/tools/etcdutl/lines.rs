@@ -3,26 +3,29 @@
 use super::files::{Files, Outcome, directory};
 use testkit::{etcd_3_7, ours};
 
-/// Cuts the descriptions where etcd's would be untrue of Quorate. The names of the command and the flags stay.
-fn without_reworded_help(text: &str) -> String {
-    let is_migrate = text.contains("  etcdutl migrate [flags]");
-    let names: &[&str] = match is_migrate {
-        true => &["--data-dir string ", "--force ", "--target-version string "],
-        false => &["migrate  ", "--initial-memory-map-size uint "],
-    };
-    let cut = |line: &str| match names.iter().find(|name| line.trim_start().starts_with(**name)) {
-        Some(name) => format!("{name}\n"),
-        None => line.to_owned(),
-    };
-    text.split_inclusive('\n').map(cut).collect()
-}
+/// The descriptions of etcd that would be untrue of Quorate, each with ours.
+const REWORDED: [(&str, &str); 5] = [
+    ("Path to the etcd data dir\n", "Required. The data directory of a Quorate member.\n"),
+    ("Ignore migration failure and forcefully override storage version. Not recommended.", "Has no effect."),
+    ("Target etcd version to migrate contents of data dir.", "Required. An etcd version, which is only checked."),
+    (
+        "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+        "Changes nothing, because Quorate has one format for all versions. To move to etcd, use `etcdutl export`",
+    ),
+    (
+        "Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0",
+        "Has no effect, because data is not kept in bbolt",
+    ),
+];
 
 /// Asserts that both programs have the same outcome. Each runs in its own directory.
 #[track_caller]
 fn same(files: &Files, line: &str) -> Outcome {
-    let [mut ours, theirs] = [ours("etcdutl"), etcd_3_7("etcdutl")]
-        .map(|program| files.run(&directory(), &program, line))
-        .map(|(output, errors, exit)| (without_reworded_help(&output), without_reworded_help(&errors), exit));
+    let [mut ours, mut theirs] =
+        [ours("etcdutl"), etcd_3_7("etcdutl")].map(|program| files.run(&directory(), &program, line));
+    for (old, new) in REWORDED {
+        (theirs.0, theirs.1) = (theirs.0.replace(old, new), theirs.1.replace(old, new));
+    }
     // etcd's etcdutl lacks these commands.
     let is_ours = |line: &str| {
         ["archive", "cluster", "compare", "du", "export", "import", "salvage"]
