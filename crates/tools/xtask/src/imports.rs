@@ -64,11 +64,17 @@ fn resolve(modules: &Modules, module: &[String], path: &[String], depth: usize) 
     }
 }
 
-fn graph(modules: &Modules, with_re_exports: bool) -> Graph {
+#[derive(PartialEq)]
+enum ReExports {
+    Counted,
+    Ignored,
+}
+
+fn graph(modules: &Modules, re_exports: ReExports) -> Graph {
     let mut graph = Graph::new();
     for (module, source) in modules {
         let edges = graph.entry(module.clone()).or_default();
-        let re_exports = source.imports.values().filter(|_| with_re_exports && !module.is_empty());
+        let re_exports = source.imports.values().filter(|_| re_exports == ReExports::Counted && !module.is_empty());
         let used = source.paths.iter().chain(re_exports).filter_map(|path| resolve(modules, module, path, DEPTH_MAX));
         for (target, name) in used.filter(|(target, _)| target != module) {
             edges.entry(target).or_default().insert(name);
@@ -100,9 +106,9 @@ fn top_level(files: &Graph) -> Graph {
 
 /// Describes the cycles between files, and then the other cycles between top-level modules.
 fn cycles(modules: &Modules) -> Vec<String> {
-    let mut cycles = components(&graph(modules, false));
+    let mut cycles = components(&graph(modules, ReExports::Ignored));
     let between_modules =
-        components(&top_level(&graph(modules, true))).into_iter().filter(|cycle| !cycles.contains(cycle));
+        components(&top_level(&graph(modules, ReExports::Counted))).into_iter().filter(|cycle| !cycles.contains(cycle));
     cycles.extend(Vec::from_iter(between_modules));
     cycles
 }

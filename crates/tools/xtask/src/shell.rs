@@ -45,7 +45,7 @@ pub fn set_for_cargo(variables: &'static [(&str, &str)]) {
 pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(arguments).current_dir(root()).envs(CARGO_VARIABLES.get().into_iter().copied().flatten().copied());
-    // Cargo takes only one wrapper, and a developer's own, such as sccache, saves more.
+    // Cargo takes only one wrapper. A developer chooses another, such as sccache, with this variable.
     if std::env::var_os("RUSTC_WRAPPER").is_none() {
         command.env("RUSTC_WRAPPER", root().join(".cargo/rustc"));
     }
