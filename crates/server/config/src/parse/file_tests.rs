@@ -295,7 +295,7 @@ const INVALID: [(&str, &str); 38] = [
     (
         "\n\nelection-timeout: 5s",
         ":3: election-timeout: invalid value \"5s\"; it takes a whole number without a sign or unit. Time (in \
-         milliseconds) for an election to timeout.",
+         milliseconds) for an election to time out.",
     ),
     ("max-txn-ops: -1", ":1: max-txn-ops: invalid value \"-1\"; it takes a whole number without a sign or unit. "),
     ("max-txn-ops: 1.5", ":1: max-txn-ops: invalid value \"1.5\"; it takes a whole number without a sign or unit. "),
