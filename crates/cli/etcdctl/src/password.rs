@@ -48,7 +48,7 @@ pub fn read_word() -> Result<String> {
     let mut words = line.split_whitespace();
     let first = words.next().unwrap_or_default();
     if first.is_empty() {
-        out::warning("the password is empty. With --interactive=false, it is the first line of standard input");
+        out::warning("the password is empty. With --interactive=false, it is the first word of standard input");
     } else if words.next().is_some() {
         out::warning("the password is only the first word of the input. For one with spaces, omit --interactive=false");
     }
