@@ -42,8 +42,8 @@ pub fn serve(
             async move {
                 slot.id().confirm();
                 if accepted.is_http2 && protocols == Protocols::All {
+                    let router = Arc::new(Router::new(handle.clone(), Client::of(&accepted, &handle), serve_non_grpc));
                     let Accepted { stream, first, .. } = accepted;
-                    let router = Arc::new(Router::new(handle.clone(), Client::of(&stream, &handle), serve_non_grpc));
                     let client = stream.peer();
                     let serving = slow::serving(client, async move {
                         let limits = Limits { serves_http: stream.is_tls(), ..limits };

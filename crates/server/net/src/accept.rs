@@ -67,7 +67,7 @@ pub async fn accept<F, S>(
             admitted = async { (listener.next(warn).await, pool.admit(limit).await) } => admitted,
             () = &mut end => return,
         };
-        let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());
+        let (serve, stopped, shared, at) = (serve.clone(), stopped.clone(), shared.clone(), Instant::now());
         let is_hidden = is_hidden.as_ref().filter(|is_hidden| *is_hidden.borrow()).cloned();
         let dispatched = edge.serve(socket, move |mut socket| async move {
             if let Some(is_hidden) = is_hidden {
@@ -77,7 +77,7 @@ pub async fn accept<F, S>(
             }
             let (tls_mode, rejections): &(TlsMode, Rejections) = &shared;
             let detected = {
-                let detecting = pin!(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections)));
+                let detecting = pin!(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections, at)));
                 slot.unless_evicted(detecting).await
             };
             match detected {

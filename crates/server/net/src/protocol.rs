@@ -13,6 +13,7 @@ use rustix::net::{RecvFlags, recv};
 use socket::Socket;
 use std::io;
 use std::os::fd::AsFd;
+use std::time::{Duration, Instant};
 use tls::Stream;
 use tokio::io::{AsyncReadExt, Interest};
 
@@ -40,13 +41,20 @@ pub struct Accepted {
     pub first: Bytes,
     /// Whether they are the beginning of the HTTP/2 preface.
     pub is_http2: bool,
+    /// The time from its acceptance to these bytes.
+    pub handshake_time: Duration,
 }
 
 /// Detects the protocol, after the TLS handshake if there is one.
 ///
 /// As in Go's server, TLS on a plain-text port is treated as HTTP/1. The client's library recognizes from the 400
 /// response that the port has no TLS. A warning is logged.
-pub(super) async fn detect(tls_mode: &TlsMode, socket: Socket, rejections: &Rejections) -> Result<Accepted, Rejected> {
+pub(super) async fn detect(
+    tls_mode: &TlsMode,
+    socket: Socket,
+    rejections: &Rejections,
+    accepted_at: Instant,
+) -> Result<Accepted, Rejected> {
     // Responses are small and latency-sensitive. The socket still works if either option cannot be set.
     let _ = socket.set_nodelay();
     let _ = enable_keepalive(&socket);
@@ -61,7 +69,7 @@ pub(super) async fn detect(tls_mode: &TlsMode, socket: Socket, rejections: &Reje
         rejections.log(&Rejected { address: stream.peer(), reason: Reason::OnlyPlain });
     }
     let is_http2 = first[..] == *HTTP2;
-    Ok(Accepted { stream, first, is_http2 })
+    Ok(Accepted { stream, first, is_http2, handshake_time: accepted_at.elapsed() })
 }
 
 /// Performs the TLS handshake if the first byte begins one. Consumes no application data, so an idle client costs only
@@ -124,10 +132,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, _) = listener.accept().await.unwrap();
-        let detection =
-            tokio::spawn(
-                async move { detect(&TlsMode::Plain, Socket::Tcp(server), &Rejections::for_clients(None)).await },
-            );
+        let detection = tokio::spawn(async move {
+            detect(&TlsMode::Plain, Socket::Tcp(server), &Rejections::for_clients(None), Instant::now()).await
+        });
         for piece in pieces {
             client.write_all(piece).await.unwrap();
             tokio::task::yield_now().await;

@@ -38,11 +38,11 @@ pub(super) async fn serve(
     handle: Handle,
     stopped: watch::Receiver<bool>,
 ) {
-    let Accepted { stream, first, is_http2 } = accepted;
+    let transport = if accepted.stream.is_tls() { Transport::Tls } else { Transport::Plain };
+    let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&accepted, &handle), transport));
+    let Accepted { stream, first, is_http2, .. } = accepted;
     // As with Go's server, HTTP/2 needs TLS.
     let is_http2 = is_http2 && stream.is_tls();
-    let transport = if stream.is_tls() { Transport::Tls } else { Transport::Plain };
-    let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&stream, &handle), transport));
     let stream = Prefixed { first, stream, slot };
     let limits = Limits { serves_http: true, streams_max: HTTP2_STREAMS_MAX, ..Limits::default() };
     if is_http2 {

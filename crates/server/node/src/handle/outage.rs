@@ -33,9 +33,10 @@ impl Handle {
         self.0.diversion_changed.notify_waiters();
     }
 
-    /// Whether a request that arrives now has probably waited for the client port to open.
-    pub fn has_just_opened(&self) -> bool {
-        self.0.port_opened.get().is_some_and(|at| at.elapsed() < self.0.settings.election_timeout / 2)
+    /// Whether a request that arrives now has probably waited for the client port to open. The handshake of its
+    /// connection does not count, because it is slow just then: all clients that have waited shake hands at once.
+    pub fn has_just_opened(&self, handshake_time: Duration) -> bool {
+        self.0.port_opened.get().is_some_and(|at| at.elapsed() < handshake_time + self.0.settings.election_timeout / 2)
     }
 
     /// The [outage](Handle::outage), or else `Leaderless`. That is no outage for probes, because the member cannot tell

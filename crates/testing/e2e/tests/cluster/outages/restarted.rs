@@ -180,6 +180,27 @@ async fn a_plain_json_renewal_waits_for_the_port_and_then_for_the_quorum() {
 }
 
 #[tokio::test]
+async fn a_renewal_over_https_does_not_wait_twice_however_slow_its_handshake_is() {
+    let mut cluster = stopped_cluster("").await;
+    let (port, member) = (cluster.ports.port(6), &mut cluster.members[0]);
+    member.flags(&["--auto-tls", &format!("--listen-client-urls={},https://127.0.0.1:{port}", member.client_url())]);
+    member.start();
+    let connection = until("its port is bound", async || http1::connect(port).await.ok()).await;
+    until("its plain port is bound", async || http1::connect(member.client_port).await.ok()).await;
+    http1::get(member.client_port, "/livez").await;
+    // This renewal is held for the whole request timeout, so one that begins later can end first only if it is not.
+    let plain = tokio::spawn(http1::post(member.client_port, "/v3/lease/keepalive", r#"{"ID":"1"}"#));
+    member.client().with_timeout(Some(2 * SHORT_ELECTION)).put(put("k")).await.unwrap_err();
+
+    let client = tls::Client::new(tls::ClientSettings { alpn_protocols: vec!["http/1.1"], ..Default::default() });
+    let stream = client.unwrap().connect(socket::Socket::Tcp(connection), "127.0.0.1", TIMEOUT).await.unwrap();
+    let renewal = http1::request("POST", "/v3/lease/keepalive", &[], r#"{"ID":"1"}"#).map(Full::new);
+    let refusal = http1::begin(stream, renewal).await.unwrap().collect().await.unwrap().to_bytes();
+    assert!(String::from_utf8_lossy(&refusal).contains(STARTING), "{refusal:?}");
+    assert!(!plain.is_finished());
+}
+
+#[tokio::test]
 async fn a_member_that_has_never_served_keeps_its_port_closed() {
     let mut cluster = Cluster::plan("never-served", 3, &SHORT);
     let member = &mut cluster.members[0];
