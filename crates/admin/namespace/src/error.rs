@@ -31,6 +31,14 @@ pub enum Error {
         /// As in [`Plan::not_restored`](crate::Plan::not_restored).
         reason: String,
     },
+    /// The Namespace is Terminating, and no plan can be made either.
+    #[error("{refusal}. There is no preview: {reason}")]
+    Terminating {
+        /// As in [`Plan::refusal`](crate::Plan::refusal).
+        refusal: String,
+        /// Why there is no plan.
+        reason: String,
+    },
     /// The cluster or the archive cannot be read.
     #[error(transparent)]
     Read(#[from] past::Error),

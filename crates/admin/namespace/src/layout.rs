@@ -47,6 +47,11 @@ impl Layout {
         self.key(NAMESPACES, &self.namespace)
     }
 
+    /// The keys of all namespaces.
+    pub(crate) fn range(&self) -> (Bytes, Bytes) {
+        Scope::Prefix.range(self.prefix.as_bytes())
+    }
+
     /// The resource of a key, and what follows it.
     pub(crate) fn split<'a>(&self, key: &'a [u8]) -> Option<(&'a str, &'a str)> {
         let path = str::from_utf8(key).ok()?.strip_prefix(&self.prefix)?;
@@ -70,7 +75,7 @@ impl Layout {
 
     /// The keys of the namespace at a revision, or now for 0. Of other namespaces it reads one key for each resource.
     pub(crate) async fn list(&self, client: &Client, revision: i64) -> Result<Vec<KeyValue>> {
-        let (key, range_end) = Scope::Prefix.range(self.prefix.as_bytes());
+        let (key, range_end) = self.range();
         let mut next = RangeRequest { key, range_end, revision, limit: 1, keys_only: true, ..RangeRequest::default() };
         let mut found = Vec::new();
         loop {

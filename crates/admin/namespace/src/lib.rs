@@ -6,6 +6,7 @@
 //! Stored values are written byte for byte, and no object is ever encoded. This crate must never delete a key, write
 //! one outside the namespace but the Namespace itself, put a value into a message, or print.
 
+mod earlier;
 mod error;
 mod layout;
 mod order;
@@ -15,6 +16,7 @@ mod restore;
 mod revision;
 mod stored;
 
+pub use earlier::Earlier;
 pub use error::Error;
 pub use layout::Layout;
 pub use plan::Plan;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::earlier::Earlier;
 use crate::layout::{ENDPOINTS, NAMESPACES, SERVICES};
 use crate::order::{self, Stage, Write};
 use crate::outside::Outside;
@@ -30,6 +31,12 @@ pub struct Plan {
     pub encryption: BTreeSet<String>,
     /// The resources of written objects that could not be checked.
     pub unchecked: BTreeSet<String>,
+    /// The objects that only an earlier revision restores.
+    pub earlier: Earlier,
+    /// The message for a Terminating namespace. The plan is then for the time when that is gone, and writes nothing.
+    pub refusal: Option<String>,
+    /// What holds a Terminating namespace: pairs of an object and one of its finalizers.
+    pub blockers: Vec<(String, String)>,
 }
 
 enum Verdict {
@@ -160,14 +167,14 @@ fn existing(old: &Stored, now: &Stored) -> Option<Verdict> {
 }
 
 /// The names of the Services whose Endpoints are written by Kubernetes.
-fn selecting_services(objects: &[Stored]) -> BTreeSet<&str> {
+pub fn selecting_services(objects: &[Stored]) -> BTreeSet<&str> {
     let selects = |object: &&Stored| object.resource == SERVICES && !object.json["spec"]["selector"].is_null();
     objects.iter().filter(selects).map(|service| service.name.as_str()).collect()
 }
 
 /// Whether the object expires, or a controller replaces it. Old pods and endpoints would bring back their nodes and
 /// addresses, which other pods may have now.
-fn is_transient(object: &Stored, selecting_services: &BTreeSet<&str>) -> bool {
+pub fn is_transient(object: &Stored, selecting_services: &BTreeSet<&str>) -> bool {
     let metadata = &object.json["metadata"];
     match object.resource.as_str() {
         "events" | "leases" => true,
@@ -184,14 +191,17 @@ fn is_transient(object: &Stored, selecting_services: &BTreeSet<&str>) -> bool {
     }
 }
 
+pub fn has_finished(job: &Stored) -> bool {
+    items(&job.json["status"]["conditions"])
+        .iter()
+        .any(|condition| matches!(text(&condition["type"]), "Complete" | "Failed") && condition["status"] == "True")
+}
+
 /// What the return of an object sets off outside the namespace.
 fn effect(object: &Stored, exists: bool) -> Option<&'static str> {
-    let has_finished = items(&object.json["status"]["conditions"])
-        .iter()
-        .any(|condition| matches!(text(&condition["type"]), "Complete" | "Failed") && condition["status"] == "True");
     match object.resource.as_str() {
         _ if object.json.is_null() => None,
-        "jobs" if !has_finished => Some("it had not finished then, so its pods run again"),
+        "jobs" if !has_finished(object) => Some("it had not finished then, so its pods run again"),
         "cronjobs" if object.json["spec"]["suspend"] != true => {
             Some("it starts a Job at once if a run was due since then, even if that run has taken place")
         }

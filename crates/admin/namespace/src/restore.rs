@@ -1,21 +1,20 @@
 //! The two steps of a restore: read and plan, then write.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
-use past::{Scope, Warn, Warning, WriteError, Writer};
-use proto::mvccpb::KeyValue;
+use past::{Warn, WriteError, Writer};
 use quorate_client::Client;
 use tokio::time::sleep;
 
+use crate::earlier::Earlier;
 use crate::error::{Error, Result};
 use crate::layout::{Layout, NAMESPACES};
 use crate::outside::Outside;
 use crate::plan::Plan;
-use crate::revision::{Advice, Revisions};
-use crate::stored::Stored;
+use crate::revision::{Advice, Phase, Revisions, phase};
+use crate::stored::{Stored, blockers};
 
 /// The shortest time between txns. Controllers that fall far behind would need a longer pause.
 const TXN_INTERVAL: Duration = Duration::from_millis(2);
@@ -55,20 +54,25 @@ impl Restore {
         let mut revisions = Revisions { client, request_timeout, source, layout, advice: &advice, warn };
 
         let namespace = client.kv().get(namespace_key.clone()).await?;
-        let target = revisions.choose(namespace.as_ref(), target).await?;
-        let (old, point) = old_keys(client, revisions.source.as_mut(), layout, target, warn).await?;
-        revisions.check(old.iter().find(|kv| kv.key == namespace_key), &point).await?;
-        let current = layout.list(client, 0).await?;
-        let [old, current] = [old, current].map(|keys| Stored::all(layout, keys));
-        let mut outside = Outside::read(client, layout, &old).await?;
-        if !allows_unused_keys {
-            outside.check_encryption(client, layout, &old).await?;
-        }
-        let (plan, namespace_exists) = (Plan::new(&old, &current, &outside), namespace.is_some());
-        let label = format!("{NAMESPACES}/{}", layout.namespace);
-        if let Some((_, reason)) = plan.not_restored.iter().find(|(object, _)| *object == label && !namespace_exists) {
-            return Err(Error::NotRestorable { reason: reason.clone() });
-        }
+        let (phase, namespace_exists) = (phase(namespace.as_ref()), namespace.is_some());
+        let is_terminating = phase == Phase::Terminating;
+        let versions =
+            if target.is_none() || is_terminating { revisions.versions(Target::Newest).await? } else { Vec::new() };
+        let planned = match target.map_or_else(|| revisions.choose(phase, &versions), Ok) {
+            Ok(target) => make_plan(&mut revisions, target, phase, allows_unused_keys).await,
+            Err(error) => Err(error),
+        };
+        let (plan, point) = if is_terminating {
+            let blockers = blockers(&Stored::all(layout, layout.list(client, 0).await?));
+            let refusal = revisions.terminating(&blockers, &versions);
+            match planned {
+                // Without stages nothing is written, even if the caller ignores the refusal.
+                Ok((plan, point)) => (Plan { stages: Vec::new(), refusal: Some(refusal), blockers, ..plan }, point),
+                Err(error) => return Err(Error::Terminating { refusal, reason: error.to_string() }),
+            }
+        } else {
+            planned?
+        };
         let mut writer = Writer::new(client.clone(), plan.written.len(), "restored");
         // The Namespace may be created or deleted meanwhile.
         writer.guard(&namespace_key, namespace.as_ref());
@@ -101,26 +105,34 @@ impl Restore {
     }
 }
 
-/// The keys of the namespace, and the state that they are from.
-async fn old_keys(
-    client: &Client,
-    source: Option<&mut Source>,
-    layout: &Layout,
+/// The plan, and the state that it returns to. `phase` is that of the Namespace now.
+async fn make_plan(
+    revisions: &mut Revisions<'_>,
     target: Target,
-    warn: Warn<'_>,
-) -> Result<(Vec<KeyValue>, Point)> {
-    match (source, target) {
-        (Some(source), _) => {
-            let layout = layout.clone();
-            let (keys, point) = source.selected_keys(Arc::new(move |key| layout.locate(key).is_some()), target).await?;
-            point.warnings.iter().cloned().map(Warning::Archive).for_each(warn);
-            past::warn_of_other_cluster(client, &point, warn).await?;
-            Ok((keys, point))
-        }
-        (None, Target::Revision(revision)) => {
-            past::readable(client, &layout.namespace_key(), Scope::Prefix, revision).await?;
-            Ok((layout.list(client, revision).await?, Point { revision, ..Point::default() }))
-        }
-        (None, _) => unreachable!("only an archive has other targets"),
+    phase: Phase,
+    allows_unused_keys: bool,
+) -> Result<(Plan, Point)> {
+    let (client, layout, warn) = (revisions.client, revisions.layout, revisions.warn);
+    let namespace_key = layout.namespace_key();
+    let (old, point) = revisions.keys(target, warn).await?;
+    revisions.check(old.iter().find(|kv| kv.key == namespace_key), &point).await?;
+    // All that a Terminating namespace still has will be gone before a restore.
+    let current = if phase == Phase::Terminating { Vec::new() } else { layout.list(client, 0).await? };
+    let [old, current] = [old, current].map(|keys| Stored::all(layout, keys));
+    // An unreadable older history must not prevent the restore.
+    let earlier = Earlier::find(revisions, point.revision, &old, &current).await.unwrap_or_else(|error| Earlier {
+        note: Some(format!("Objects that were deleted earlier are not named: {error}")),
+        ..Earlier::default()
+    });
+    let mut outside = Outside::read(client, layout, &old).await?;
+    if !allows_unused_keys {
+        outside.check_encryption(client, layout, &old).await?;
     }
+    let plan = Plan { earlier, ..Plan::new(&old, &current, &outside) };
+    let label = format!("{NAMESPACES}/{}", layout.namespace);
+    if let Some((_, reason)) = plan.not_restored.iter().find(|(object, _)| *object == label && phase == Phase::Missing)
+    {
+        return Err(Error::NotRestorable { reason: reason.clone() });
+    }
+    Ok((plan, point))
 }

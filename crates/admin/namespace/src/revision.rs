@@ -2,10 +2,11 @@
 //!
 //! Kubernetes marks a Namespace as Terminating before it deletes any object in it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use archive::read::{Point, Source, Target};
-use past::{History, Scope, Warn, describe};
+use past::{History, Scope, Warn, Warning, describe};
 use proto::mvccpb::KeyValue;
 use quorate_client::Client;
 use syntax::go::quote::escape_controls;
@@ -16,9 +17,11 @@ use crate::stored::{is_terminating, json_of};
 
 /// The number of versions of the Namespace that are searched for its deletion.
 const VERSIONS_MAX: usize = 1000;
+/// The number of finalizers that an error names.
+const BLOCKERS_MAX: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
+pub enum Phase {
     Active,
     Terminating,
     Missing,
@@ -27,7 +30,7 @@ enum Phase {
 }
 
 /// A deletion in a history has the version 0.
-fn phase(namespace: Option<&KeyValue>) -> Phase {
+pub fn phase(namespace: Option<&KeyValue>) -> Phase {
     match namespace.filter(|kv| kv.version > 0).map(|kv| json_of(&k8s::decode(&kv.value))) {
         None => Phase::Missing,
         Some(json) if json.is_null() => Phase::Unknown,
@@ -63,28 +66,12 @@ pub struct Revisions<'a> {
 }
 
 impl Revisions<'_> {
-    /// The given state, or the default. `current` is the Namespace now.
-    pub async fn choose(&mut self, current: Option<&KeyValue>, given: Option<Target>) -> Result<Target> {
-        let current = phase(current);
-        if let Some(target) = given.filter(|_| current != Phase::Terminating) {
-            return Ok(target);
-        }
-        let versions = self.versions(Target::Newest).await?;
+    /// The default state. `current` is the phase of the Namespace now, and `versions` are its newest ones.
+    pub fn choose(&self, current: Phase, versions: &[KeyValue]) -> Result<Target> {
         let (namespace, newest) = (&self.layout.namespace, phase(versions.first()));
         let ends_active = self.source.is_some() && matches!(newest, Phase::Active | Phase::Unknown);
         let is_backup = ends_active && self.source.as_ref().is_some_and(Source::is_file);
-        let problem = match (current, before_deletion(&versions)) {
-            (Phase::Terminating, _) => {
-                let save = &self.advice.save;
-                let keep = format!(
-                    ". To keep the history from compaction, run {save} now, and later add --archive history.db"
-                );
-                format!(
-                    "the namespace {namespace} is Terminating, so Kubernetes would delete its objects again. Run the \
-                     command when it is gone{}",
-                    if self.source.is_none() { &keep } else { "" }
-                )
-            }
+        let problem = match (current, before_deletion(versions)) {
             // A repeated command must not undo what has happened since the restore.
             (Phase::Active | Phase::Unknown, _) if !is_backup => {
                 format!(
@@ -100,16 +87,58 @@ impl Revisions<'_> {
             _ if self.source.is_some() => {
                 format!(
                     "the archive does not have the namespace {namespace} before its deletion{}",
-                    self.typo(&versions)
+                    self.typo(versions)
                 )
             }
             _ => format!(
                 "the history since the last compaction does not have the namespace {namespace} before its deletion. \
                  --archive reads it from a backup{}",
-                self.typo(&versions)
+                self.typo(versions)
             ),
         };
-        Err(self.refusal(problem, &versions))
+        Err(self.refusal(problem, versions))
+    }
+
+    /// Why nothing is written into a Terminating namespace, and what to do.
+    pub fn terminating(&self, blockers: &[(String, String)], versions: &[KeyValue]) -> String {
+        let (namespace, save) = (&self.layout.namespace, &self.advice.save);
+        let mut problem = format!(
+            "the namespace {namespace} is Terminating, so Kubernetes would delete its objects again. Run the command \
+             when it is gone"
+        );
+        for (at, (object, finalizer)) in blockers.iter().take(BLOCKERS_MAX).enumerate() {
+            let (lead, blocker) = (if at == 0 { ". It waits for" } else { "," }, format!("{finalizer} of {object}"));
+            problem += &format!("{lead} the finalizer {}", escape_controls(blocker.as_bytes(), &[]));
+        }
+        if blockers.len() > BLOCKERS_MAX {
+            problem += &format!(" and {} more", blockers.len() - BLOCKERS_MAX);
+        }
+        problem += &format!(". `kubectl describe namespace {namespace}` shows what remains");
+        if self.source.is_none() {
+            problem +=
+                &format!(". To keep the history from compaction, run {save} now, and later add --archive history.db");
+        }
+        self.refusal(problem, versions).to_string()
+    }
+
+    /// The keys of the namespace, and the state that they are from.
+    pub async fn keys(&mut self, target: Target, warn: Warn<'_>) -> Result<(Vec<KeyValue>, Point)> {
+        let (client, layout) = (self.client, self.layout);
+        match (&mut self.source, target) {
+            (Some(source), _) => {
+                let layout = layout.clone();
+                let (keys, point) =
+                    source.selected_keys(Arc::new(move |key| layout.locate(key).is_some()), target).await?;
+                point.warnings.iter().cloned().map(Warning::Archive).for_each(warn);
+                past::warn_of_other_cluster(client, &point, warn).await?;
+                Ok((keys, point))
+            }
+            (None, Target::Revision(revision)) => {
+                past::readable(client, &layout.namespace_key(), Scope::Prefix, revision).await?;
+                Ok((layout.list(client, revision).await?, Point { revision, ..Point::default() }))
+            }
+            (None, _) => unreachable!("only an archive has other targets"),
+        }
     }
 
     /// Fails unless `old`, the Namespace at `point`, can be restored.
@@ -127,7 +156,7 @@ impl Revisions<'_> {
     }
 
     /// The newest first. Only an archive is read up to `to`.
-    async fn versions(&mut self, to: Target) -> Result<Vec<KeyValue>> {
+    pub async fn versions(&mut self, to: Target) -> Result<Vec<KeyValue>> {
         let range = Scope::Key.range(&self.layout.namespace_key());
         let history = match &mut self.source {
             Some(source) => History::read_archive(source, &range, to, VERSIONS_MAX, self.warn).await?,

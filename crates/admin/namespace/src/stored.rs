@@ -11,7 +11,7 @@ const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 /// The fields of `metadata` that the API server sets.
 const GENERATED: [&str; 6] = ["uid", "creationTimestamp", "generation", "resourceVersion", "selfLink", "managedFields"];
 /// The resources whose `spec` or `status` is examined.
-const EXAMINED: [&str; 4] = [SERVICES, "persistentvolumeclaims", "jobs", "cronjobs"];
+const EXAMINED: [&str; 5] = [NAMESPACES, SERVICES, "persistentvolumeclaims", "jobs", "cronjobs"];
 
 /// The Namespace, or an object in it.
 pub struct Stored {
@@ -103,6 +103,20 @@ impl Stored {
         };
         self.kv.value == other.kv.value || (!self.json.is_null() && content(self) == content(other))
     }
+}
+
+/// See [`Plan::blockers`](crate::Plan::blockers).
+pub fn blockers(objects: &[Stored]) -> Vec<(String, String)> {
+    let mut all: Vec<(String, String)> = Vec::new();
+    for object in objects {
+        let finalizers = ["metadata", "spec"].into_iter().flat_map(|part| items(&object.json[part]["finalizers"]));
+        all.extend(finalizers.map(|finalizer| (object.label(), text(finalizer).to_owned())));
+    }
+    // Every Namespace has this one until it is empty, so any other is the likelier cause.
+    if all.len() > 1 {
+        all.retain(|(_, finalizer)| finalizer != "kubernetes");
+    }
+    all
 }
 
 /// The object, or null.

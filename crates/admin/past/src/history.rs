@@ -1,6 +1,7 @@
 //! The versions of a key. A watch reads them, because only a watch reports deletions.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use archive::Time;
@@ -59,8 +60,20 @@ impl History {
     pub async fn read(
         client: &Client,
         request_timeout: Duration,
+        range: (Bytes, Bytes),
+        limit: usize,
+    ) -> Result<History> {
+        History::read_part(client, request_timeout, range, limit, 1..=i64::MAX, |_| true).await
+    }
+
+    /// Like [`History::read`], with only the changes that these revisions have made to the selected keys.
+    pub async fn read_part(
+        client: &Client,
+        request_timeout: Duration,
         (key, range_end): (Bytes, Bytes),
         limit: usize,
+        revisions: RangeInclusive<i64>,
+        selects: impl Fn(&[u8]) -> bool,
     ) -> Result<History> {
         let client = client.clone().with_timeout(Some(request_timeout));
         let is_range = !range_end.is_empty();
@@ -74,7 +87,7 @@ impl History {
         let current = client.range(at(0)).await?;
         let revision = current.header.unwrap_or_default().revision;
         // The last change of a key that exists is known. That of a deleted key or a range is not.
-        let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision);
+        let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision).min(*revisions.end());
         let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
         let mut history =
             History { versions: VecDeque::new(), omitted: 0, times: None, end: None, revision, compacted: 0 };
@@ -89,9 +102,9 @@ impl History {
                 .await
                 .unwrap_or_else(|_| Err(quorate_client::Error::timed_out(client.troubles())))
         };
-        let mut watcher = watch(1).await?;
-        let mut silent = Duration::ZERO;
-        while history.versions.front().map_or(0, |kv| kv.mod_revision).max(history.compacted) < last {
+        let mut watcher = watch(*revisions.start()).await?;
+        let (mut silent, mut seen) = (Duration::ZERO, 0);
+        while history.compacted.max(seen) < last {
             let Ok(response) = timeout(silence, watcher.recv()).await else {
                 silent += silence;
                 if silent > SILENCE_MAX.max(request_timeout) {
@@ -120,7 +133,13 @@ impl History {
                 break;
             }
             for kv in response.events.into_iter().filter_map(|event| event.kv) {
-                history.versions.push_front(kv);
+                seen = kv.mod_revision;
+                if !revisions.contains(&seen) || !selects(&kv.key) {
+                    continue;
+                }
+                // A copy does not keep the whole response in memory.
+                let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
+                history.versions.push_front(KeyValue { key, value, ..kv });
                 history.omitted += u64::from(history.versions.len() > limit);
                 history.versions.truncate(limit);
             }

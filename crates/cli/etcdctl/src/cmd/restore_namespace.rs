@@ -102,7 +102,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         );
     }
     let mut result = Ok(());
-    if !is_dry && objects > 0 {
+    if let Some(refusal) = &restore.plan.refusal {
+        result = Err(Failure::new(Exit::Error, refusal.clone()));
+    } else if !is_dry && objects > 0 {
         result = confirm(matches, is_json, objects);
         if result.is_ok() && !is_json {
             out::line(&format!("If this is interrupted, run it again soon with --rev {revision}."))?;

@@ -1,5 +1,7 @@
 //! `etcdctl restore-namespace` without Kubernetes. The objects are JSON, as with `--storage-media-type=application/json`.
 
+mod deletions;
+
 use crate::archive::support::{Archive, FAST, compact, endpoints, keys_at, moment, put, revision, text};
 use crate::inspect::support::{PATIENT, ROOT, Ran, command, enable_auth, etcdctl, start};
 use client::Client;

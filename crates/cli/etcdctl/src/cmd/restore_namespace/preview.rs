@@ -31,6 +31,13 @@ pub fn text(plan: &Plan, namespace: &str, point: &Point, is_dry: bool) -> String
     text += &section("Kept, although they did not exist then; kubectl can delete them", plan.kept.clone());
     text += &section("Not restored", explained(&plan.not_restored));
     text += &section("Restored, but check", explained(&plan.cautions));
+    let deleted = plan.earlier.deleted.iter().map(|(object, revision)| format!("{object}: --rev {revision}"));
+    text += &section("Deleted before this revision, so only an earlier one restores them", deleted.collect());
+    if let Some((revision, objects)) = plan.earlier.best {
+        text += &format!("--rev {revision} has {} of them. Try it with --dry-run.\n", grouped(objects as u64));
+    }
+    let blockers = plan.blockers.iter().map(|(object, finalizer)| format!("{object}: {finalizer}"));
+    text += &section("Finalizers that hold the namespace", blockers.collect());
     text.extend(notes(plan).iter().map(|note| format!("{}.\n", name(note.as_bytes()))));
     text
 }
@@ -41,9 +48,19 @@ pub fn json(plan: &Plan, point: &Point, applied: usize) -> Value {
     };
     let changes: Value =
         plan.written.iter().map(|(object, change)| json!({ "object": object, "change": change })).collect();
+    let deleted: Value = plan
+        .earlier
+        .deleted
+        .iter()
+        .map(|(object, revision)| json!({ "object": object, "revision": revision }))
+        .collect();
+    let blockers: Value =
+        plan.blockers.iter().map(|(object, finalizer)| json!({ "object": object, "finalizer": finalizer })).collect();
     json!({
         "revision": point.revision, "changes": changes, "applied": applied, "skipped": plan.skipped, "kept": plan.kept,
         "not_restored": explained(&plan.not_restored), "cautions": explained(&plan.cautions), "notes": notes(plan),
+        "deleted_earlier": deleted, "earlier_revision": plan.earlier.best.map(|(revision, _)| revision),
+        "terminating": plan.refusal.is_some(), "blockers": blockers,
     })
 }
 
@@ -66,6 +83,10 @@ fn notes(plan: &Plan) -> Vec<String> {
         notes.push(
             "Volumes and their data, cluster-scoped objects, and anything outside etcd are not restored".to_owned(),
         );
+    }
+    notes.extend(plan.earlier.note.clone());
+    if plan.refusal.is_some() {
+        notes.push("Nothing is written now. This preview is for the time when the namespace is gone".to_owned());
     }
     notes
 }
