@@ -167,6 +167,21 @@ groups:
             fails. Do not restart it while the store is down, because it holds the changes that wait for their upload.
           manual: docs/guides/backup.md#alert-on-the-age
 
+      # A failure of retention, or of one archiver beside another, leaves the archive up to date. Several members can
+      # report the same failure.
+      - alert: EtcdArchiverFailing
+        expr: >-
+          max by (job) (quorate_archiver_failing{job=~".*etcd.*"}) == 1
+          or quorate_archive_failing{job=~".*etcd-archive.*"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: An archiver of {{ $labels.job }} keeps failing.
+          description: >-
+            `etcdctl doctor` or the archiver's log gives the cause. Do not restart it while the store is down, because
+            it holds the changes that wait for their upload.
+          manual: docs/troubleshooting.md#the-archiver-fails
+
       # The second operand covers a target that service discovery has dropped, such as a deleted pod.
       - alert: EtcdArchiverMissing
         expr: >-

@@ -191,3 +191,21 @@ tests:
         eval_time: 24h10m
         exp_samples:
           - { labels: '{alertname="EtcdArchiverMissing", job="etcd-archive"}', value: 1 }
+
+  - name: A lasting failure of an archiver fires once for all members until it ends, and a short one fires nothing
+    interval: 1m
+    input_series:
+      - { series: 'quorate_archiver_failing{job="etcd", instance="a"}', values: 1x9 0x5 }
+      - { series: 'quorate_archiver_failing{job="etcd", instance="b"}', values: 1x9 0x5 }
+      - { series: 'quorate_archiver_failing{job="etcd", instance="c"}', values: 0x15 }
+      - { series: 'quorate_archive_failing{job="etcd-archive", instance="d", source="retention"}', values: 1x9 0x5 }
+      - { series: 'quorate_archive_failing{job="etcd-archive", instance="d", source="store"}', values: 0x4 1x3 0x6 }
+    promql_expr_test:
+      - expr: count by (alertname, job, source) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="EtcdArchiverFailing", job="etcd"}', value: 1 }
+          - { labels: '{alertname="EtcdArchiverFailing", job="etcd-archive", source="retention"}', value: 1 }
+      - expr: ALERTS
+        eval_time: 12m
+        exp_samples: []

@@ -133,11 +133,23 @@ forward! { Client, &Self;
     async fn usage(request: quoratepb::UsageRequest) -> Result<quoratepb::UsageResponse>;
     async fn survey(request: quoratepb::SurveyRequest) -> Result<quoratepb::SurveyResponse>;
     async fn activity(request: quoratepb::ActivityRequest) -> Result<quoratepb::ActivityResponse>;
-    async fn report_backup(request: quoratepb::ReportBackupRequest) -> Result<quoratepb::ReportBackupResponse>;
 
     async fn metrics() -> Result<String>;
     async fn metrics_page() -> Result<Page>;
     async fn version_page() -> Result<String>;
+}
+
+impl Client {
+    /// Tells a member how recent a continuous backup is, for `etcdctl doctor --production`.
+    pub async fn report_backup(
+        &self,
+        request: quoratepb::ReportBackupRequest,
+    ) -> Result<quoratepb::ReportBackupResponse> {
+        let quoratepb::ReportBackupRequest { is_restorable, age_seconds } = request;
+        let request =
+            quorate_client::quoratepb::ReportBackupRequest { is_restorable, age_seconds, ..Default::default() };
+        self.0.report_backup(request).await.map_err(Into::into)
+    }
 }
 
 /// A page, and what its response tells about the member.

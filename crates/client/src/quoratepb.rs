@@ -1,7 +1,7 @@
 //! Sizes, health and activity. Only Quorate has this service.
 //!
-//! Programs write these messages as literals, so they must never get more fields. `Observation` has more in
-//! [`quorate_client::quoratepb`], so it is declared here, with the messages that contain it.
+//! Programs write these messages as literals, so they must never get more fields. Those that have more in
+//! [`quorate_client::quoratepb`] are declared here, with the messages that contain them.
 
 #![expect(missing_docs, reason = "the messages of the same name in `quorate_client` document the fields")]
 
@@ -17,6 +17,15 @@ impl From<new::SurveyResponse> for SurveyResponse {
     fn from(response: new::SurveyResponse) -> Self {
         Self::decode(Bytes::from(response.encode_to_vec())).expect("fields keep their numbers and types")
     }
+}
+
+/// See [`quorate_client::quoratepb::ReportBackupRequest`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
+pub struct ReportBackupRequest {
+    #[prost(bool, tag = "1")]
+    pub is_restorable: bool,
+    #[prost(uint64, tag = "2")]
+    pub age_seconds: u64,
 }
 
 /// See [`quorate_client::quoratepb::SurveyResponse`].

@@ -28,7 +28,7 @@ mod wal_path;
 mod writable;
 
 pub use discovery::{Discovered, discover};
-pub use errors::{lost_data, undone_restore, unreadable};
+pub use errors::{lost_data, refused, undone_restore, unreadable};
 pub use hindsight::hindsight;
 pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
@@ -39,7 +39,7 @@ pub use repair::repair;
 use crate::StartError;
 use config::Config;
 use disk::{DirectoryLock, OsDisk};
-use errors::{refused, unwritable};
+use errors::unwritable;
 use learners::warn_of_many_learners;
 use member::boot::{Opened, Start};
 use member::first_start;

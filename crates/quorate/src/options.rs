@@ -17,6 +17,9 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         repairs: Vec::new(),
         possible_loss: Default::default(),
         audit: None,
+        restore_token: Some(config.initial_cluster_token.clone())
+            .filter(|it| it.starts_with("restored-from-"))
+            .unwrap_or_default(),
         setup: crate::setup::of(config),
         max_request_bytes: config.max_request_bytes,
         max_txn_ops: config.max_txn_ops,

@@ -25,6 +25,7 @@ pub fn of(config: &Config) -> Setup {
     });
     let unsafe_flags = [
         ("--force-new-cluster", config.force_new_cluster),
+        ("--begin-anew", config.begin_anew),
         ("--unsafe-no-fsync", config.unsafe_no_fsync),
         ("--strict-reconfig-check=false", !config.strict_reconfig_check),
         ("--pre-vote=false", !config.pre_vote),

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::Time;
+use crate::location::{Entry, Indexes};
 use crate::name::{Chunk, Label, Manifest, Name, Part, Suffix, TimelineId};
+use crate::record::Record;
+use crate::{Error, Location, Time};
 
 /// An object of a known timeline.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +22,10 @@ pub struct Timeline {
     pub chunks: Vec<Stored<Chunk>>,
     pub manifests: Vec<Stored<Manifest>>,
     pub parts: Vec<Stored<Part>>,
+    pub indexes: Vec<Stored<i64>>,
+    pub records: Vec<Stored<Time>>,
+    /// The content of the last of them, if it was [read](Catalog::read_records).
+    pub record: Option<Record>,
 }
 
 /// A complete snapshot, and the chunks that follow it without a gap.
@@ -62,6 +68,18 @@ impl Span<'_> {
 impl Timeline {
     pub fn name(&self, label: Label, suffix: Suffix) -> Name {
         Name { timeline: self.id.clone(), label, suffix }
+    }
+
+    /// All objects with their sizes. If they are deleted in this order, an interruption leaves no index or snapshot that
+    /// lacks objects, and no data without its retention.
+    pub fn objects(&self) -> impl Iterator<Item = (Name, u64)> {
+        let named = self.named(&self.indexes, Label::Index).chain(self.named(&self.manifests, Label::Manifest));
+        let data = self.named(&self.parts, Label::Part).chain(self.named(&self.chunks, Label::Chunk));
+        named.chain(data).chain(self.named(&self.records, Label::Record))
+    }
+
+    fn named<L: Copy>(&self, all: &[Stored<L>], label: fn(L) -> Label) -> impl Iterator<Item = (Name, u64)> {
+        all.iter().map(move |it| (self.name(label(it.label), it.suffix), it.bytes))
     }
 
     /// One span for each complete snapshot, oldest first.
@@ -107,6 +125,12 @@ impl Timeline {
         snapshots.chain(self.chunks.last().map(|chunk| chunk.label.confirmed)).max().unwrap_or_default()
     }
 
+    /// The latest time in any name.
+    pub fn active(&self) -> Time {
+        let (chunk, part) = (self.chunks.last().map(|it| it.label.arrived), self.parts.last().map(|it| it.label.time));
+        [chunk, part, self.records.last().map(|it| it.label)].into_iter().flatten().fold(self.end(), Time::max)
+    }
+
     /// The objects that are known to be missing. An upload that was interrupted is not a problem.
     pub fn problems(&self) -> Vec<String> {
         let id = &self.id;
@@ -143,23 +167,78 @@ impl Timeline {
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     pub timelines: BTreeMap<TimelineId, Timeline>,
+    /// Whether the location has objects of another version of the format.
+    pub has_other_version: bool,
 }
 
 impl Catalog {
+    /// Lists the wanted objects below a directory.
+    pub async fn list(
+        location: &Location,
+        directory: &str,
+        indexes: Indexes,
+        is_wanted: &(dyn Fn(&Name) -> bool + Sync),
+    ) -> Result<Catalog, Error> {
+        let mut catalog = Catalog::default();
+        let mut add = |entry| match entry {
+            Entry::Object(name, bytes) if is_wanted(&name) => catalog.add(name, bytes),
+            Entry::Object(..) => {}
+            Entry::OtherVersion => catalog.has_other_version = true,
+        };
+        location.list(directory, indexes, &mut add).await?;
+        catalog.sort();
+        Ok(catalog)
+    }
+
+    /// Adds a record that may not be stored yet.
+    pub fn assume(&mut self, id: &TimelineId, now: Time, record: &Record) {
+        self.add(Name::of(id, Label::Record(now), false, b""), 0);
+        self.timelines.get_mut(id).expect("it was just added").record = Some(record.clone());
+    }
+
+    /// The timeline, or the timelines of the cluster, whose id begins with `prefix`.
+    pub fn named(&self, prefix: &str) -> Result<Vec<TimelineId>, Error> {
+        let is_cluster = |id: &TimelineId| format!("{:x}", id.cluster).starts_with(prefix);
+        let ids: Vec<_> =
+            self.timelines.keys().filter(|id| id.name.starts_with(prefix) || is_cluster(id)).cloned().collect();
+        let problem = match ids.split_first() {
+            None => "no timeline or cluster has",
+            Some((first, rest)) if rest.iter().any(|id| id.cluster != first.cluster || !is_cluster(id)) => {
+                "several timelines have"
+            }
+            Some(_) => return Ok(ids),
+        };
+        Err(Error::Unavailable(format!(
+            "{problem} an id that begins with {prefix}: `etcdutl archive list` shows the ids"
+        )))
+    }
+
+    /// The next snapshot after the end of a span, if nothing was written in between.
+    pub fn after_idle(&self, span: Span<'_>) -> Option<Span<'_>> {
+        let later =
+            self.spans().filter(|it| it.snapshot().time > span.end() && !self.are_apart(span.timeline, it.timeline));
+        later.min_by_key(|it| it.snapshot().time).filter(|next| next.snapshot().revision == span.last_revision())
+    }
+
     /// Adds an object. Call [`Catalog::sort`] after the last one.
     pub fn add(&mut self, Name { timeline: id, label, suffix }: Name, bytes: u64) {
-        let empty = |id: &TimelineId| Timeline { id: id.clone(), chunks: vec![], manifests: vec![], parts: vec![] };
+        let (chunks, manifests, parts, indexes, records, record) = Default::default();
+        let empty = |id: &TimelineId| Timeline { id: id.clone(), chunks, manifests, parts, indexes, records, record };
         let timeline = self.timelines.entry(id).or_insert_with_key(empty);
         match label {
             Label::Chunk(label) => timeline.chunks.push(Stored { label, suffix, bytes }),
             Label::Manifest(label) => timeline.manifests.push(Stored { label, suffix, bytes }),
+            Label::Index(label) => timeline.indexes.push(Stored { label, suffix, bytes }),
+            Label::Record(label) => timeline.records.push(Stored { label, suffix, bytes }),
             Label::Part(label) => timeline.parts.push(Stored { label, suffix, bytes }),
         }
     }
 
     /// Orders the objects, and drops those that were added twice.
     pub fn sort(&mut self) {
-        for Timeline { chunks, manifests, parts, .. } in self.timelines.values_mut() {
+        for Timeline { chunks, manifests, parts, records, .. } in self.timelines.values_mut() {
+            records.sort_unstable_by_key(|record| record.label);
+            records.dedup_by_key(|record| record.label);
             chunks.sort_unstable_by_key(|chunk| chunk.label.sequence);
             chunks.dedup_by_key(|chunk| chunk.label.sequence);
             manifests.sort_unstable_by_key(|manifest| manifest.label.time);

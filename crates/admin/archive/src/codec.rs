@@ -67,15 +67,21 @@ impl Recipients {
 
 /// The secret keys with which objects are decrypted.
 #[derive(Clone, Default)]
-pub struct Identities(Vec<Arc<dyn age::Identity + Send + Sync>>);
+pub struct Identities(Vec<KeyPair>);
+
+/// A secret key, and its public one as text.
+type KeyPair = (Arc<dyn age::Identity + Send + Sync>, String);
 
 impl Identities {
     /// Reads a file as `age-keygen` writes it. It may have several keys.
     pub fn read(path: &Path) -> Result<Identities, Error> {
-        let parse = |key: &String| -> Result<Arc<dyn age::Identity + Send + Sync>, Error> {
-            let problem = match (key.parse::<age::x25519::Identity>(), key.parse::<age::pq::Identity>()) {
-                (Ok(key), _) => return Ok(Arc::new(key)),
-                (_, Ok(key)) => return Ok(Arc::new(key)),
+        let parse = |key: &String| -> Result<KeyPair, Error> {
+            let problem = match (
+                key.parse::<age::x25519::Identity>().map(Arc::new),
+                key.parse::<age::pq::Identity>().map(Arc::new),
+            ) {
+                (Ok(key), _) => return Ok((key.clone(), key.to_public().to_string())),
+                (_, Ok(key)) => return Ok((key.clone(), key.to_public().to_string())),
                 _ if key.starts_with("age1") => "has a public key",
                 _ if key.contains("age-encryption.org") || key.contains("AGE ENCRYPTED") => {
                     "is encrypted, and `age -d` decrypts it"
@@ -94,6 +100,13 @@ impl Identities {
         self
     }
 
+    /// The public keys of those that decrypt an object.
+    pub(crate) fn recipients_of(&self, name: &Name, object: &[u8]) -> Vec<String> {
+        let opens =
+            |pair: &&KeyPair| name.suffix.is_encrypted && Identities(vec![(*pair).clone()]).open(name, object).is_ok();
+        self.0.iter().filter(opens).map(|(_, public)| public.clone()).collect()
+    }
+
     /// The content of an object. The hash is checked first, so damage is never mistaken for a wrong key.
     pub(crate) fn open(&self, name: &Name, object: &[u8]) -> Result<Bytes, Error> {
         let damaged = |what: String| Error::Object { path: name.to_string(), what: format!("is damaged: {what}") };
@@ -105,7 +118,7 @@ impl Identities {
             if self.0.is_empty() {
                 return Err(Error::Key("the objects are encrypted: give the secret key with --identity FILE"));
             }
-            let keys = self.0.iter().map(|key| &**key as &dyn age::Identity);
+            let keys = self.0.iter().map(|(key, _)| &**key as &dyn age::Identity);
             let mut reader = match age::Decryptor::new_buffered(object).and_then(|file| file.decrypt(keys)) {
                 Err(age::DecryptError::NoMatchingKeys) => {
                     return Err(Error::Key("the objects are encrypted for another key than those of --identity"));

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use object_store::client::HttpError;
+use rustix::io::Errno;
 
 /// The length to which the error page of a server is cut.
 const ERROR_CHARACTERS_MAX: usize = 700;
@@ -75,6 +76,16 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the location has no space. S3 has no code for that, and each server has its own.
+    pub(crate) fn is_full(&self) -> bool {
+        let Error::Store { source, .. } = self else { return false };
+        let text = source.to_string();
+        // `object_store` passes some errors of a file system on only as text.
+        let system = [Errno::NOSPC, Errno::DQUOT].map(|code| io::Error::from(code).to_string());
+        let is_code = element(&text, "Code").is_some_and(|code| code.contains("Quota") || code.contains("Full"));
+        is_code || text.contains("507 Insufficient Storage") || system.iter().any(|it| text.contains(it))
+    }
+
     /// For `map_err`: adds the operation and the path to an I/O error.
     pub(crate) fn file(what: &'static str, path: &Path) -> impl Fn(io::Error) -> Error {
         move |source| Error::File { what, path: path.to_owned(), source }
@@ -84,17 +95,33 @@ impl Error {
 /// The essential part of an error of the store, whose message has the URL, the retries and the XML of the response.
 fn cause(error: &object_store::Error) -> String {
     let text = error.to_string();
-    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    let mut sources = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-    let cause = match (element("Code"), sources.find_map(|error| error.downcast_ref::<HttpError>())) {
+    let cause = match (element(&text, "Code"), sources(error).find_map(|error| error.downcast_ref::<HttpError>())) {
         (Some(code @ ("SignatureDoesNotMatch" | "InvalidAccessKeyId")), _) => {
             format!("{code}: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
         }
-        (Some(code), _) => format!("{code}: {}", element("Message").unwrap_or_default()),
+        (Some(code @ ("AuthenticationFailed" | "AuthorizationFailure")), _) => {
+            format!(
+                "{code}: check AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY, and the account's firewall"
+            )
+        }
+        (Some(code), _) => {
+            format!("{code}: {}", element(&text, "Message").and_then(|it| it.lines().next()).unwrap_or_default())
+        }
         (None, Some(error)) => error.to_string().replace("HTTP error: ", ""),
         _ => text.split_once(" error: ").filter(|_| text.starts_with("Generic")).map_or(&*text, |it| it.1).into(),
     };
-    cause.chars().take(ERROR_CHARACTERS_MAX).collect()
+    // The query of a URL can hold a token.
+    let words: Vec<&str> = cause.split(' ').map(|word| word.split_once('?').map_or(word, |it| it.0)).collect();
+    words.join(" ").chars().take(ERROR_CHARACTERS_MAX).collect()
+}
+
+fn sources(error: &object_store::Error) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
+    std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source())
+}
+
+/// The text of the first XML element with this name.
+pub(crate) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+    Some(xml.split_once(&format!("<{name}>"))?.1.split_once('<')?.0.trim())
 }
 
 impl From<store::Fault> for Error {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   cluster ── snapshots, watch ──▶ write::run ──▶ Location ──▶ read::Archive ──▶ snapshot file, keys, versions
-//!                                               (directory, S3)
+//!                                               (directory, bucket)
 //! ```
 //!
 //! An archive consists of timelines. A timeline is one unbroken history, written by one process: snapshots, and chunks
@@ -14,11 +14,12 @@
 mod catalog;
 mod codec;
 mod error;
-mod http;
 mod location;
 mod messages;
 mod name;
+pub mod prune;
 pub mod read;
+mod record;
 mod retention;
 mod scratch;
 pub mod time;
@@ -27,8 +28,12 @@ pub mod write;
 pub use codec::{Identities, Recipients};
 pub use error::Error;
 pub use location::{Credentials, Location, is_location};
+pub use record::{Parent, Retain};
 pub use scratch::default_temp_dir;
 pub use time::Time;
+
+/// Gets a text for the user, from any thread.
+pub type Report = std::sync::Arc<dyn Fn(String) + Send + Sync>;
 
 #[cfg(test)]
 mod examples;

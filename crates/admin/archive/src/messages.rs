@@ -41,6 +41,9 @@ pub struct Header {
     pub hashes: Vec<KvHash>,
     #[prost(message, optional, tag = "7")]
     pub auth: Option<AuthState>,
+    /// `auth` was asked for after this revision. Users can have changed unnoticed before a later one.
+    #[prost(int64, tag = "8")]
+    pub auth_covers: i64,
 }
 
 /// The revisions since the previous mark were written between two times, in milliseconds.

@@ -10,8 +10,16 @@ use crate::Time;
 pub const ROOT: &str = "etcd-archive";
 /// The directory of this version of the format.
 pub const VERSION: &str = "v1";
+/// The sequence numbers that an index covers. They differ only in their last three digits.
+pub const BLOCK: i64 = 1000;
 /// No revision, time or sequence number in a name is larger, so arithmetic on them cannot overflow.
 const NUMBER_MAX: i64 = i64::MAX - (1 << 32);
+
+pub fn random() -> u64 {
+    let mut random = [0; 8];
+    aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
+    u64::from_le_bytes(random)
+}
 
 /// The directory of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,9 +31,7 @@ pub struct TimelineId {
 
 impl TimelineId {
     pub fn new(cluster: u64, now: Time) -> TimelineId {
-        let mut random = [0; 4];
-        aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
-        let name = format!("{}-{:08x}", now.timestamp().strftime("%Y%m%dT%H%M%SZ"), u32::from_le_bytes(random));
+        let name = format!("{}-{:08x}", now.timestamp().strftime("%Y%m%dT%H%M%SZ"), random() as u32);
         TimelineId { cluster, name }
     }
 
@@ -89,6 +95,21 @@ pub enum Label {
     Chunk(Chunk),
     Manifest(Manifest),
     Part(Part),
+    /// The names in the [`BLOCK`] with this number.
+    Index(i64),
+    /// A [record](crate::record) from this time. Only the newest counts.
+    Record(Time),
+}
+
+impl Label {
+    pub fn sequence(&self) -> Option<i64> {
+        match *self {
+            Label::Chunk(Chunk { sequence, .. })
+            | Label::Manifest(Manifest { sequence, .. })
+            | Label::Part(Part { sequence, .. }) => Some(sequence),
+            Label::Index(_) | Label::Record(_) => None,
+        }
+    }
 }
 
 impl fmt::Display for Label {
@@ -101,6 +122,8 @@ impl fmt::Display for Label {
                 write!(out, "{sequence:010}-snapshot-{}-{oldest}-{revision}-{parts}", time.0)
             }
             Label::Part(Part { sequence, time, index }) => write!(out, "{sequence:010}-part-{}-{index}", time.0),
+            Label::Index(block) => write!(out, "index-{block}"),
+            Label::Record(time) => write!(out, "record-{}", time.0),
         }
     }
 }
@@ -134,9 +157,9 @@ impl Name {
     pub fn parse(path: &str) -> Option<Name> {
         let [ROOT, VERSION, cluster, timeline, file] = path.split('/').collect::<Vec<_>>()[..] else { return None };
         let (stem, extension) = file.split_once('.')?;
-        let [sequence, kind, ref fields @ .., hash] = stem.split('-').collect::<Vec<_>>()[..] else { return None };
+        let [first, second, ref fields @ .., hash] = stem.split('-').collect::<Vec<_>>()[..] else { return None };
         let number = |text: &str| text.parse::<i64>().ok().filter(|number| (0..=NUMBER_MAX).contains(number));
-        let sequence = number(sequence)?;
+        let (sequence, kind) = number(first).map(|it| (it, second)).or_else(|| Some((number(second)?, first)))?;
         let label = match (kind, &fields.iter().map(|field| number(field)).collect::<Option<Vec<_>>>()?[..]) {
             ("changes", &[revision, arrived, confirmed]) => {
                 Label::Chunk(Chunk { sequence, revision, arrived: Time(arrived), confirmed: Time(confirmed) })
@@ -145,6 +168,8 @@ impl Name {
                 Label::Manifest(Manifest { sequence, time: Time(time), oldest, revision, parts })
             }
             ("part", &[time, index]) => Label::Part(Part { sequence, time: Time(time), index }),
+            ("index", []) => Label::Index(sequence),
+            ("record", []) => Label::Record(Time(sequence)),
             _ => return None,
         };
         let is_timeline = timeline.len() == "20261229T140328Z-1a2b3c4d".len() && timeline.get(15..17) == Some("Z-");

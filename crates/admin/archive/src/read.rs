@@ -19,7 +19,7 @@ mod source;
 mod verify;
 mod versions;
 
-pub use archive::{Archive, Options};
+pub use archive::{Archive, Options, last_revision};
 pub use listing::{Listing, Range};
 pub use restore::Restored;
 pub use select::{Point, Target};

@@ -1,14 +1,141 @@
-//! Decides which objects of a cluster have expired. It needs only the snapshots and the last chunk of each timeline.
+//! Decides which objects have expired. It needs only the snapshots, the records and the last chunk of each timeline.
+//!
+//! Three things can mislead it, and each has a rule:
+//!
+//! - **Another cluster can have the same id.** Each timeline therefore keeps its own retention, until an archiver proves
+//!   that its cluster has all writes of that timeline. The archiver's timeline then *continues* it.
+//! - **A flag can be forgotten.** Without it, an archiver takes the recorded retention.
+//! - **A clock can be wrong.** Ages are therefore measured, and never computed from two dates. Each archiver notes when it
+//!   has first seen a timeline, and the next one adds its own time to that. Time without an archiver does not count.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::Time;
-use crate::catalog::{Catalog, Timeline};
-use crate::name::{Label, Manifest, Name, TimelineId};
+use crate::catalog::{Catalog, Span, Timeline};
+use crate::name::{BLOCK, Label, Manifest, Name, TimelineId};
+use crate::record::{Other, Record};
+use crate::{Retain, Time};
 
-/// Another archiver may need this long to upload its first snapshot.
-const UPLOAD_TIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// What an archiver knows at one moment.
+pub struct Observer<'a> {
+    pub id: &'a TimelineId,
+    pub now: Time,
+    /// `--retain`
+    pub given: Option<Retain>,
+    /// Whether its cluster provably has all writes of a timeline.
+    pub has_writes: &'a dyn Fn(&Timeline) -> bool,
+    /// Whether a record is from an archiver that ran in its place, and runs no more.
+    pub is_restart: &'a dyn Fn(&Record) -> bool,
+    /// Whether the location is full. No timeline can grow then, so waiting for one would show nothing.
+    pub is_full: bool,
+}
+
+impl Observer<'_> {
+    /// Brings the archiver's record up to date, puts it into the catalog of its cluster, and returns what has expired.
+    pub fn review(&self, catalog: &mut Catalog, record: &mut Record) -> Expiry {
+        catalog.assume(self.id, self.now, record);
+        let (own, mut heads) = (&catalog.timelines[self.id], catalog.heads());
+        heads.retain(|head| head.id != own.id && !head.has_other_origin(own.lineage().as_ref()));
+        if record.since == 0 {
+            record.set_retain(self.given.unwrap_or_else(|| self.recorded(&heads)));
+            record.since = self.since(&heads, record.retain());
+        }
+        self.measure(catalog, record);
+        for head in heads {
+            let is_restart = head.record.as_ref().is_none_or(self.is_restart);
+            // A copy of the cluster also has all writes. But it has held an election, and is elsewhere.
+            let is_original = head.lineage().zip(own.lineage()).is_some_and(|(then, now)| then.term == now.term);
+            let is_owner = is_restart || (is_original && !head.may_grow(Duration::ZERO));
+            let is_shortened = self.given.is_some() && is_owner && head.active().0 <= record.since;
+            let has_ended = (self.is_full && is_restart) || !head.may_grow(self.age(record, head, head.active()));
+            if (head.retain() <= record.retain() || is_shortened) && has_ended && (self.has_writes)(head) {
+                for timeline in catalog.timelines.values().filter(|it| head.includes(it)) {
+                    record.others.entry(timeline.id.name.clone()).and_modify(|it| it.is_continued = true);
+                }
+            }
+        }
+        catalog.assume(self.id, self.now, record);
+        let (own, age) = (&catalog.timelines[self.id], |timeline: &Timeline, time| self.age(record, timeline, time));
+        let mut expiry = Expiry::new(catalog, &age);
+        // Another history's owner may have asked for more, without being able to record it yet.
+        let is_abandoned = |it: &Timeline| !catalog.are_apart(own, it) && !it.may_grow(age(it, it.active()));
+        expiry.0.retain(|id, _| own.includes(&catalog.timelines[id]) || is_abandoned(&catalog.timelines[id]));
+        expiry
+    }
+
+    /// Since when this archiver's owner has had an own retention. A timeline that has run since then belongs to a second
+    /// archiver, whose owner has shortened nothing.
+    fn since(&self, heads: &[&Timeline], retain: Retain) -> i64 {
+        let records = || heads.iter().filter_map(|head| Some((head.record.as_ref()?, head.active().0)));
+        let is_own = |(record, active): &(&Record, i64)| {
+            record.retain() == retain
+                || records().any(|(other, _)| other.retain() > record.retain() && other.since <= *active)
+        };
+        records().filter(is_own).map(|(record, _)| record.since).fold(self.now.0, i64::min).max(1)
+    }
+
+    /// The number of histories that may be this cluster's past and have expired. Their newest states stay, and add up.
+    pub fn leftovers(&self, catalog: &Catalog, record: &Record) -> usize {
+        let is_left = |head: &&Timeline| {
+            let retain = head.record.as_ref().map_or(record.retain(), |it| it.retain().max(record.retain()));
+            let silence = self.age(record, head, head.active());
+            let has_expired = retain.period().is_some_and(|period| silence >= period) && !head.may_grow(silence);
+            has_expired && !head.parts.is_empty() && !catalog.are_apart(&catalog.timelines[self.id], head)
+        };
+        catalog.heads().into_iter().filter(is_left).count()
+    }
+
+    /// The retention without the flag. A head that may be of another cluster can only lengthen it.
+    fn recorded(&self, heads: &[&Timeline]) -> Retain {
+        let recorded = || heads.iter().filter(|head| head.record.is_some());
+        match recorded().map(|head| head.retain()).max() {
+            Some(longest) if recorded().any(|head| (self.has_writes)(head)) => longest,
+            Some(longest) => longest.max(Retain::DEFAULT),
+            None if heads.is_empty() => Retain::DEFAULT,
+            None => Retain::Unknown,
+        }
+    }
+
+    /// Notes the timelines that are new or have grown. All that is known of their last object is that it is not from the
+    /// future, unless an earlier archiver has seen it too.
+    fn measure(&self, catalog: &Catalog, record: &mut Record) {
+        let others = || catalog.timelines.values().filter(|it| it.id != *self.id);
+        let at_most = |timeline: &Timeline| self.now.0.saturating_sub(timeline.active().0);
+        let witnesses: Vec<_> = others().filter_map(|it| Some((it.record.as_ref()?, at_most(it)))).collect();
+        let first_seen = |timeline: &Timeline| {
+            let told = witnesses
+                .iter()
+                .filter_map(|(witness, shift)| Some(witness.about(timeline)?.shift.saturating_add(*shift)));
+            Other { active: timeline.active().0, shift: told.fold(at_most(timeline), i64::min), is_continued: false }
+        };
+        record.others =
+            others().map(|it| (it.id.name.clone(), record.about(it).unwrap_or_else(|| first_seen(it)))).collect();
+    }
+
+    /// The least time that has passed since a time of a timeline.
+    fn age(&self, record: &Record, timeline: &Timeline, time: Time) -> Duration {
+        self.now.since(Time(time.0.saturating_add(record.about(timeline).map_or(0, |it| it.shift))))
+    }
+}
+
+/// The longest retention of the heads that include a timeline, or that may continue it without a proof.
+pub fn retention(
+    catalog: &Catalog,
+    heads: &[&Timeline],
+    timeline: &Timeline,
+    age: &dyn Fn(&Timeline, Time) -> Duration,
+) -> Retain {
+    let (silence, lineage) = (age(timeline, timeline.active()), catalog.lineage_of(timeline));
+    let may_continue = |head: &&&Timeline| {
+        let is_related = head.id.cluster == timeline.id.cluster && !head.has_other_origin(lineage.as_ref());
+        is_related && head.record.is_some() && age(head, head.active()) <= silence && !timeline.may_grow(silence)
+    };
+    let own = heads.iter().filter(|head| head.includes(timeline)).map(|head| head.retain()).max();
+    heads.iter().filter(may_continue).map(|head| head.retain()).fold(own.unwrap_or(Retain::Unknown), Retain::max)
+}
 
 /// What is deleted of a timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,88 +150,43 @@ pub enum Expired {
 pub struct Expiry(pub BTreeMap<TimelineId, Expired>);
 
 impl Expiry {
-    /// Keeps all states since `horizon`, and two more that may be the only good ones: the last snapshot before the
-    /// horizon, and the highest revision. The catalog must have only the cluster of `own`.
-    pub fn new(catalog: &Catalog, own: &TimelineId, horizon: Time) -> Expiry {
-        let old = catalog.spans().filter(|span| span.snapshot().time <= horizon);
-        let last_old = old.max_by_key(|span| span.snapshot().time).map(|span| &span.timeline.id);
-        let highest = catalog.spans().map(|span| span.timeline).max_by_key(|it| (it.last_revision(), it.end()));
-        let kept = [Some(own), last_old, highest.map(|timeline| &timeline.id)];
+    /// Keeps the states within each history's retention, and the last snapshot before them. The newest state of a
+    /// history therefore always stays.
+    pub fn new(catalog: &Catalog, age: &dyn Fn(&Timeline, Time) -> Duration) -> Expiry {
+        let heads = catalog.heads();
         let expired = |timeline: &Timeline| {
-            let is_old = match timeline.parts.last() {
-                Some(part) if timeline.last_revision() == 0 => part.label.time < horizon.minus(UPLOAD_TIME_MAX),
-                _ => timeline.end() < horizon,
+            let owners = || heads.iter().filter(|head| head.includes(timeline));
+            let (silence, period) =
+                (age(timeline, timeline.active()), retention(catalog, &heads, timeline, age).period()?);
+            let is_old = |span: &Span<'_>| age(span.timeline, span.snapshot().time) >= period;
+            let last = timeline.spans().next_back();
+            let replaces = |span: Span<'_>| {
+                let rank =
+                    |it: Span<'_>| (it.snapshot().revision, std::cmp::Reverse(age(it.timeline, it.snapshot().time)));
+                is_old(&span)
+                    && span.snapshot().revision >= timeline.last_revision()
+                    && Some(rank(span)) > last.map(rank)
             };
-            if is_old && !kept.contains(&Some(&timeline.id)) {
+            let is_replaced = |head: &&Timeline| {
+                head.id != timeline.id && catalog.spans().filter(|it| head.includes(it.timeline)).any(replaces)
+            };
+            if silence >= period && owners().all(is_replaced) {
                 return Some(Expired::All);
             }
-            timeline.spans().rfind(|span| span.snapshot().time <= horizon).map(|span| Expired::Before(span.snapshot()))
+            timeline.spans().rfind(is_old).map(|span| Expired::Before(span.snapshot()))
         };
         Expiry(catalog.timelines.values().filter_map(|it| Some((it.id.clone(), expired(it)?))).collect())
     }
 
     pub fn covers(&self, name: &Name) -> bool {
-        match (self.0.get(&name.timeline), name.label) {
-            (None, _) => false,
-            (Some(Expired::All), _) => true,
-            (Some(Expired::Before(first)), Label::Chunk(chunk)) => chunk.sequence < first.sequence,
-            (Some(Expired::Before(first)), Label::Manifest(manifest)) => manifest.time < first.time,
-            (Some(Expired::Before(first)), Label::Part(part)) => part.time < first.time,
+        let Some(expired) = self.0.get(&name.timeline) else { return false };
+        let Expired::Before(first) = expired else { return true };
+        match name.label {
+            Label::Chunk(chunk) => chunk.sequence < first.sequence,
+            Label::Manifest(manifest) => manifest.time < first.time,
+            Label::Part(part) => part.time < first.time,
+            Label::Index(block) => block <= first.sequence / BLOCK,
+            Label::Record(_) => false,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::examples::{HOUR, catalog, timeline};
-
-    /// The hours of the ranges that remain. The last name is of the running archiver.
-    fn remaining(names: &[Name], horizon: i64) -> Vec<(i64, i64)> {
-        let expiry = Expiry::new(&catalog(names), &names[names.len() - 1].timeline, Time(horizon * HOUR));
-        let catalog = catalog(&names.iter().filter(|name| !expiry.covers(name)).cloned().collect::<Vec<_>>());
-        assert_eq!(catalog.problems(), [""; 0]);
-        catalog.ranges().iter().map(|it| (it[0].snapshot().time.0 / HOUR, it[it.len() - 1].end().0 / HOUR)).collect()
-    }
-
-    #[test]
-    fn the_whole_window_stays_restorable() {
-        let names = timeline(1, "a", 0..20, &[0, 6, 12, 18]);
-        for (horizon, first) in [(-1, 0), (5, 0), (6, 6), (11, 6), (13, 12), (1000, 18)] {
-            assert_eq!(remaining(&names, horizon), [(first, 20)]);
-        }
-    }
-
-    #[test]
-    fn the_state_before_a_long_outage_stays_for_a_whole_window() {
-        let names =
-            [timeline(1, "a", 0..2, &[0]), timeline(1, "b", 3..9, &[3, 6]), timeline(1, "c", 50..60, &[50])].concat();
-        assert_eq!(remaining(&names, 40), [(6, 9), (50, 60)]);
-        assert_eq!(remaining(&names, 51), [(50, 60)]);
-    }
-
-    #[test]
-    fn an_incomplete_snapshot_replaces_no_complete_one() {
-        let mut names = timeline(1, "a", 0..20, &[0, 6]);
-        names.pop();
-        assert_eq!(remaining(&names, 15), [(0, 20)]);
-    }
-
-    #[test]
-    fn a_cluster_that_began_again_does_not_expire_its_former_data() {
-        let mut empty = timeline(1, "b", 50..50, &[50]);
-        for name in &mut empty {
-            if let Label::Manifest(manifest) = &mut name.label {
-                manifest.revision = 1;
-            }
-        }
-        assert_eq!(remaining(&[timeline(1, "a", 0..9, &[0, 6]), empty].concat(), 1000), [(6, 9), (50, 50)]);
-    }
-
-    #[test]
-    fn the_first_upload_of_another_archiver_gets_a_day() {
-        let names = [&timeline(1, "a", 0..0, &[0])[..1], &timeline(1, "b", 0..2, &[0])].concat();
-        let covers = |hours| Expiry::new(&catalog(&names), &names[1].timeline, Time(hours * HOUR)).covers(&names[0]);
-        assert_eq!([covers(1), covers(25)], [false, true]);
     }
 }

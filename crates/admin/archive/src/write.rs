@@ -1,17 +1,18 @@
 //! The archiver.
 //!
 //! ```text
-//!   member ── watch, reads ──▶ follow ── chunks ──▶ spool ──▶ upload ──▶ Location ◀── expire
+//!   member ── watch, reads ──▶ follow ── chunks ──▶ spool ──▶ upload ──▶ Location ◀── upkeep
 //!          ── snapshot ──────▶ download ── temporary file ──────┘
 //! ```
 //!
 //! The side of the cluster never waits for the store. If the spool is full, the timeline ends.
 
+mod clock;
 mod context;
 mod download;
 mod endpoint;
-mod expire;
 mod follow;
+mod health;
 mod leases;
 mod metrics;
 mod recorder;
@@ -19,6 +20,7 @@ mod recording;
 mod reporter;
 mod schedule;
 mod spool;
+mod upkeep;
 mod upload;
 
 use std::sync::Arc;
@@ -33,7 +35,12 @@ use tokio::time::{Instant, sleep};
 use self::context::Context;
 pub use self::context::{Event, Settings};
 use self::follow::End;
+pub use self::health::Health;
+use self::health::Source;
+use self::upkeep::Upkeep;
 use self::upload::Job;
+use crate::location::{Entry, Indexes};
+use crate::name::ROOT;
 use crate::{Error, Location, scratch};
 
 /// How long the archiver may take to store its last changes.
@@ -74,8 +81,8 @@ pub async fn run(
             true => Err(Error::StopTimeout { location: context.location.to_string() }),
             false => Ok(()),
         },
-        never = Box::pin(expire::repeatedly(&context)) => never,
-        never = Box::pin(reporter::repeatedly(client, &context)) => never,
+        never = Box::pin(reporter::to_program(&context)) => never,
+        never = Box::pin(reporter::to_cluster(client, &context)) => never,
         never = endpoint::serve(listener, &context) => never,
     };
     if context.metrics.timelines.get() > 0 || result.is_ok() {
@@ -101,7 +108,13 @@ async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), 
     loop {
         let (began, (jobs, queue)) = (Instant::now(), unbounded_channel());
         let reason = ended_by.as_deref().unwrap_or("the archiver has started");
-        let (ended, is_stored) = tokio::join!(record(context, members, jobs, reason), upload::all(context, queue));
+        context.reset();
+        let mut upkeep = Upkeep::new(context, &members.members);
+        let (ended, is_stored) = tokio::select! {
+            both = async { tokio::join!(record(context, members, jobs, reason), upload::all(context, queue)) } => both,
+            never = Box::pin(upkeep.repeatedly()) => never,
+        };
+        upkeep.close().await;
         let reason = match ended? {
             Some(why) => ended_by.insert(why),
             None if !is_stored => return Err(unstored("their snapshot was not complete, or has vanished")),
@@ -121,7 +134,10 @@ async fn check(Context { location, settings, .. }: &Context) -> Result<(), Error
     if !settings.recipients.is_empty() || settings.may_stop_encrypting {
         return location.check().await;
     }
-    match location.has_encrypted().await? {
+    let mut has_encrypted = false;
+    let mut examine = |entry| has_encrypted |= matches!(entry, Entry::Object(name, _) if name.suffix.is_encrypted);
+    location.list(ROOT, Indexes::Used, &mut examine).await?;
+    match has_encrypted {
         false => Ok(()),
         true => Err(Error::Argument(format!(
             "{location} has encrypted objects: give --recipient or --recipients-file, or --unencrypted to go on without"
@@ -141,6 +157,7 @@ async fn record(
         let (client, last_error) = (&members[*current], &mut errors[*current]);
         let endpoint = &client.endpoints()[0];
         let confirmed = &mut || {
+            context.recover(Source::Cluster);
             if last_error.take().is_some() {
                 context.report(Event::Following { endpoint: endpoint.clone() });
             }
@@ -163,7 +180,7 @@ async fn record(
             }
             (End::Refused(error) | End::Lost(error), _) => error,
         };
-        context.metrics.failed("cluster");
+        context.fail(Source::Cluster, &error);
         if last_error.replace(error.clone()).as_ref() != Some(&error) {
             context.report(Event::MemberFailed { endpoint: endpoint.clone(), error });
         }

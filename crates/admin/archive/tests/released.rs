@@ -19,7 +19,13 @@ fn fixture() -> PathBuf {
 
 fn options() -> Options {
     let identities = Identities::read(&fixture().join("test-identity.txt")).unwrap();
-    Options { identities, timeline: None, temp_dir: std::env::temp_dir(), progress: Arc::new(drop) }
+    Options {
+        identities,
+        timeline: None,
+        temp_dir: std::env::temp_dir(),
+        progress: Arc::new(drop),
+        warn: Arc::new(drop),
+    }
 }
 
 async fn open(options: Options) -> Archive {
@@ -80,4 +86,17 @@ async fn without_the_key_an_older_timeline_is_not_taken_for_the_newest() {
     let error = archive.restore(Target::Newest, &dir.path().join("a.db"), Duration::MAX).await.unwrap_err().to_string();
     assert!(error.contains("--identity") && error.ends_with("(--rev 7)"), "{error}");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
+}
+
+/// The first cluster had two archivers in turn. The second cluster was restored from its revision 2.
+#[tokio::test]
+async fn records_give_the_retention_and_connect_the_histories() {
+    let path = fixture().with_file_name("v1-records");
+    let location = Location::open(path.to_str().unwrap(), Credentials::Environment).unwrap();
+    let plan = archive::prune::Plan::new(&location, None, None).await.unwrap();
+    assert_eq!(plan.histories.iter().map(|it| it.retain.to_string()).collect::<Vec<_>>(), ["90d", "forever"]);
+
+    let all = quorate_client::range::prefix_range(b"");
+    let (found, _) = source(&path).await.versions(&all, Target::Newest, 100).await.unwrap();
+    assert_eq!(found.versions.iter().map(|it| &it.kv.value).collect::<Vec<_>>(), ["later", "kept"]);
 }

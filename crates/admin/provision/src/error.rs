@@ -61,6 +61,12 @@ pub enum Error {
     /// A certificate or a key cannot be read, issued or written.
     #[error(transparent)]
     Tls(#[from] tls::SetupError),
+    /// A data directory cannot be written from the backup.
+    #[error(transparent)]
+    Restore(#[from] offline::Error),
+    /// The clock is evidently wrong.
+    #[error("the clock of this machine is before 2026; set it, because the new revision follows from the time")]
+    Clock,
     /// No client can be created from the files of the admin folder.
     #[error(transparent)]
     Connection(quorate_client::Error),
@@ -127,6 +133,10 @@ pub enum Warning {
     Skipped(PathBuf),
     /// The member with this peer URL has not started, so its authorities cannot be checked.
     NotStarted(String),
+    /// The member of this old folder had its data or its log elsewhere.
+    DataMoved(PathBuf),
+    /// This is in a member's old folder, and is not a regular file.
+    NotCopied(PathBuf),
     /// The cluster does not enforce permissions.
     AuthDisabled,
     /// This prefix ends within a word.
@@ -142,6 +152,12 @@ impl fmt::Display for Warning {
             Warning::NotStarted(url) => {
                 write!(out, "the member at {url} has not started; copy its folder again before it does")
             }
+            Warning::DataMoved(path) => write!(
+                out,
+                "data-dir and wal-dir in {}/etcd.yaml are not kept; the restored member has all data in its folder",
+                path.display()
+            ),
+            Warning::NotCopied(path) => write!(out, "{} is not copied; add it if the member needs it", path.display()),
             Warning::AuthDisabled => out
                 .write_str("authentication is disabled, so every client may do everything; run `etcdctl auth enable`"),
             Warning::OpenPrefix(prefix) => {

@@ -55,7 +55,7 @@ pub fn check_new_folder(path: &Path) -> Result<()> {
 }
 
 /// Returns whether the folder exists.
-fn check_unused(path: &Path) -> Result<bool> {
+pub fn check_unused(path: &Path) -> Result<bool> {
     match fs::read_dir(path).map(|mut entries| entries.next()) {
         Ok(None) => Ok(true),
         Ok(Some(_)) => Err(Error::NotEmpty(path.to_owned())),

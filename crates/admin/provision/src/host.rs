@@ -158,7 +158,8 @@ impl Host {
         }
     }
 
-    pub(crate) fn client_url(&self) -> String {
+    /// Where clients reach it.
+    pub fn client_url(&self) -> String {
         format!("https://{}:{}", self.address, self.port)
     }
 

@@ -29,13 +29,14 @@ pub fn init(output: &Path, hosts: &[Host], lifetime: Option<Duration>, archive: 
 
 /// The location of the archive for the members. Only they can check it, and it must not hold a secret.
 pub fn archive_location(text: &str) -> Result<String> {
-    match text.strip_prefix("s3://") {
+    let bucket = ["s3:", "gs:", "az:"].iter().find_map(|scheme| text.strip_prefix(scheme));
+    match bucket.and_then(|rest| rest.strip_prefix("//")) {
         Some(rest) if rest.split('/').next().is_some_and(|it| !it.is_empty() && !it.contains(['@', ':'])) => {
             Ok(text.to_owned())
         }
-        _ if text.contains("://") || text.starts_with("s3:") => Err(Error::Argument(
-            "--archive must be a directory or s3://bucket/prefix. The server and the keys of S3 go into \
-             AWS_* variables"
+        _ if text.contains("://") || bucket.is_some() => Err(Error::Argument(
+            "--archive must be a directory or s3://bucket/prefix, or the same with gs:// or az://. The server and \
+             the keys go into variables, such as AWS_*"
                 .to_owned(),
         )),
         None if text.contains('=') && !text.contains('/') => {

@@ -5,8 +5,9 @@
 //!         ── a certificate ────────────▶ a folder for each application
 //! ```
 //!
-//! [`init()`] writes the first folders. All other operations take the [`Admin`] folder. Only [`renew`] and [`rotate()`]
-//! replace keys. They and [`add_member`] also update the lists of members.
+//! [`init()`] writes the first folders, and [`Layout`] those of a restored cluster. All other operations take the
+//! [`Admin`] folder. Only [`renew`] and [`rotate()`] replace keys. They and [`add_member`] also update
+//! the lists of members.
 //!
 //! This crate must never print, or put a key into a message. Warnings go to a callback.
 
@@ -16,7 +17,9 @@ mod error;
 mod files;
 mod host;
 mod init;
+mod restore;
 mod rotate;
+mod settings;
 mod texts;
 mod update;
 
@@ -25,6 +28,7 @@ pub use admin::Admin;
 pub use error::{Error, Warn, Warning};
 pub use host::{Address, Host, check_name};
 pub use init::{archive_location, init};
+pub use restore::{Backup, Layout, first_revision};
 pub use rotate::{Checks, Rotation, Step, rotate};
 pub use texts::STATE_DIRECTORY;
 pub use update::{Renewal, Renewed, renew};

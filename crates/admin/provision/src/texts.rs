@@ -7,6 +7,7 @@ use serde_json::Value;
 use syntax::hex;
 
 use crate::host::Host;
+use crate::settings;
 
 /// The package's unit can write only here.
 pub const STATE_DIRECTORY: &str = "/var/lib/etcd";
@@ -109,6 +110,11 @@ ETCD_DATA_DIR=
 #AWS_REGION=us-east-1
 #AWS_ACCESS_KEY_ID=
 #AWS_SECRET_ACCESS_KEY=
+# At gs://.
+#GOOGLE_APPLICATION_CREDENTIALS=
+# At az://.
+#AZURE_STORAGE_ACCOUNT_NAME=
+#AZURE_STORAGE_ACCOUNT_KEY=
 "
     )
 }
@@ -124,30 +130,10 @@ pub fn initial_cluster(members: &[Member]) -> String {
     entries.join(",")
 }
 
-/// Whether a `configuration` is that of the member with this name.
-pub fn is_for(configuration: &str, name: &str) -> bool {
-    let mut names = configuration.lines().filter_map(|line| line.strip_prefix("name:"));
-    names.any(|value| value.trim().trim_matches(['"', '\'']) == name)
-}
-
 /// The `configuration` for a member that joins this cluster. All other lines stay as they are.
 pub fn joining(configuration: &str, initial_cluster: &str) -> String {
-    let mut lines = configuration.split_inclusive('\n').peekable();
-    let mut changed = String::new();
-    while let Some(line) = lines.next() {
-        let setting = match line.split(':').next() {
-            Some("initial-cluster") => format!("initial-cluster: {}\n", Value::from(initial_cluster)),
-            Some("initial-cluster-state") => "initial-cluster-state: existing\n".to_owned(),
-            _ => {
-                changed += line;
-                continue;
-            }
-        };
-        // A value may continue on indented lines.
-        while lines.next_if(|next| next.starts_with(' ')).is_some() {}
-        changed += &setting;
-    }
-    changed
+    let listed = settings::set(configuration, "initial-cluster", Some(&Value::from(initial_cluster).to_string()));
+    settings::set(&listed, "initial-cluster-state", Some("existing"))
 }
 
 /// Who uses a folder with a client certificate.

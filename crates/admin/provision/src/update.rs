@@ -14,16 +14,16 @@ use tls::Issuer;
 use crate::admin::{Admin, ROOT_USER, endpoints, issuer_file, pair, set_endpoints};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC};
-use crate::texts;
+use crate::{settings, texts};
 
 /// The files that prove what a folder is for. A link could point to those of another folder.
 const PROOFS: [&str; 4] = ["cert.pem", "key.pem", "authority", "authority/client-issuer.pem"];
 
 /// A folder of the cluster.
 pub struct Folder {
-    path: PathBuf,
+    pub path: PathBuf,
     /// The user of a client's folder. `None` for a member's.
-    user: Option<String>,
+    pub user: Option<String>,
 }
 
 /// The folders that were brought up to date.
@@ -138,7 +138,8 @@ pub fn follow_members(folders: &[Folder], members: &[Member]) -> Result<()> {
     }
     for file in folders.iter().filter(|folder| folder.user.is_none()).map(|folder| folder.path.join("etcd.yaml")) {
         let Ok(old) = files::read(&file) else { continue };
-        let has_started = |member: &Member| !member.client_urls.is_empty() && texts::is_for(&old, &member.name);
+        let has_started =
+            |member: &Member| !member.client_urls.is_empty() && settings::get(&old, "name") == Some(&member.name);
         let new = texts::joining(&old, &texts::initial_cluster(members));
         if members.iter().any(has_started) && new != old {
             files::write(&file, &new, PUBLIC)?;

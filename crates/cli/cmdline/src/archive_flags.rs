@@ -1,10 +1,12 @@
 //! The flags of the commands that use an archive, in etcdctl and in etcdutl.
 
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use archive::read::Options;
-use archive::{Credentials, Identities};
+use archive::time::parse_period;
+use archive::{Credentials, Identities, Retain};
 use clap::ArgMatches;
 use syntax::shell_word;
 
@@ -15,7 +17,7 @@ use crate::spec::arguments;
 
 /// The archive or snapshot file to read in place of the cluster.
 pub const ARCHIVE: Flag =
-    Flag::text("archive", "", "Read from this archive (a directory or s3://bucket/prefix) or snapshot file");
+    Flag::text("archive", "", "Read from this archive (a directory or a bucket) or snapshot file");
 /// The keys that decrypt an archive.
 pub const IDENTITY: Flag =
     Flag::new("identity", Kind::Texts, "", "The files with the secret age keys of an encrypted archive");
@@ -26,7 +28,16 @@ pub const TEMP_DIR: Flag =
     Flag::text("temp-dir", "", "The directory for a temporary copy of a snapshot (default: $TMPDIR, or /var/tmp)");
 /// See [`credentials`].
 pub const CLOUD_CREDENTIALS: Flag =
-    Flag::switch("cloud-credentials", "Get keys for S3 from the instance, the container or a web identity");
+    Flag::switch("cloud-credentials", "Get the keys of a bucket from the instance, the container or a web identity");
+/// See [`retain`].
+pub const RETAIN: Flag = Flag::text(
+    "retain",
+    "",
+    "How far back every state stays restorable, or `forever` (default: as recorded, or 7d for a new archive)",
+);
+
+/// A member passes its pid to its archiver in this variable. That archiver prints its health on standard output.
+pub const PARENT_PID_VARIABLE: &str = "QUORATE_ARCHIVER_PARENT_PID";
 
 /// The flags of all commands that read an archive.
 pub const READING: [Flag; 4] = [IDENTITY, TIMELINE, TEMP_DIR, CLOUD_CREDENTIALS];
@@ -44,9 +55,24 @@ pub fn location(command: &str, matches: &ArgMatches) -> Result<String> {
     })
 }
 
-/// Where the keys for S3 come from.
+/// Where the keys of a bucket come from.
 pub fn credentials(matches: &ArgMatches) -> Credentials {
     if CLOUD_CREDENTIALS.is_on(matches) { Credentials::Cloud } else { Credentials::Environment }
+}
+
+/// The retention, if it is given.
+pub fn retain(matches: &ArgMatches) -> Result<Option<Retain>> {
+    let parse =
+        |text: String| if text == "forever" { Ok(Retain::Forever) } else { period(&RETAIN, matches).map(Retain::For) };
+    given(&RETAIN, matches).map(parse).transpose()
+}
+
+/// The value of a flag that takes a period.
+pub fn period(flag: &Flag, matches: &ArgMatches) -> Result<Duration> {
+    let text = flag.value(matches);
+    parse_period(&text).ok_or_else(|| {
+        Failure::arguments(format!("--{} {text:?} is not a period: give one such as 30s, 12h or 7d", flag.name))
+    })
 }
 
 /// The directory for temporary copies of snapshots.
@@ -62,6 +88,7 @@ pub fn options(matches: &ArgMatches, progress: &Progress) -> Result<Options> {
         timeline: given(&TIMELINE, matches),
         temp_dir: temp_dir(matches),
         progress: progress.setter(),
+        warn: Arc::new(|text| crate::out::warning(&text)),
     })
 }
 

@@ -11,6 +11,7 @@
 pub mod archive_flags;
 pub mod cancellation;
 pub mod cli;
+pub mod confirm;
 pub mod dispatch;
 pub mod fail;
 pub mod flag;

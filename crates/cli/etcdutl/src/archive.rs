@@ -1,10 +1,12 @@
-//! `archive list`, `verify` and `restore`. etcd has no such commands.
+//! `archive list`, `verify`, `restore` and `prune`. etcd has no such commands.
+
+mod prune;
 
 use std::path::{Path, PathBuf};
 
 use archive::read::{Archive, Listing, Range, Restored, Target, Verified};
 use archive::time::parse_period;
-use archive::{Location, Time};
+use archive::{Location, Parent, Time};
 use clap::ArgMatches;
 use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, READING, TEMP_DIR, TIMELINE, given};
 use cmdline::cancellation::Cancellation;
@@ -24,9 +26,9 @@ use syntax::go::size::si;
 use crate::show::format;
 
 const OUTPUT: Flag = Flag::text("output", "", "Required. The snapshot file to write. It must not exist.");
-const TIME: Flag = Flag::text("time", "", "Restore this time, such as '2026-12-28 14:05' or '10m ago'");
-const REV: Flag = Flag::int("rev", "Restore this revision");
-const FALLBACK_TTL: Flag = Flag::text("fallback-ttl", "5m", "The TTL of a lease whose own was not recorded");
+pub const TIME: Flag = Flag::text("time", "", "Restore this time, such as '2026-12-28 14:05' or '10m ago'");
+pub const REV: Flag = Flag::int("rev", "Restore this revision");
+pub const FALLBACK_TTL: Flag = Flag::text("fallback-ttl", "5m", "The TTL of a lease whose own was not recorded");
 
 /// The most problems that are printed as text.
 const PROBLEMS_MAX: usize = 20;
@@ -50,9 +52,13 @@ const RESTORE: CommandSpec = CommandSpec {
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec {
-    long: "Reads what `etcdctl archive run` has stored in a directory or at s3://bucket/prefix.\n",
-    ..CommandSpec::new("archive <subcommand>", "Lists, verifies and restores continuous backups")
-        .subcommands(&[LIST, VERIFY, RESTORE])
+    long: "Reads what `etcdctl archive run` has stored in a directory or a bucket (s3://, gs:// or az://).\n",
+    ..CommandSpec::new("archive <subcommand>", "Lists, verifies and restores continuous backups").subcommands(&[
+        LIST,
+        VERIFY,
+        RESTORE,
+        prune::COMMAND,
+    ])
 };
 
 /// Runs one of the commands. A signal removes an incomplete output.
@@ -63,9 +69,17 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
         let text = format!("{location} is a file, not an archive: for a snapshot file, use `etcdutl snapshot`");
         return Err(Failure::new(Exit::Error, text));
     }
+    if command == "prune" {
+        return block_on(prune::run(&location, matches, format));
+    }
     let open = async |progress: &Progress| {
         let options = archive_flags::options(matches, progress)?;
-        Ok::<_, Failure>(Archive::open(Location::open(&location, archive_flags::credentials(matches))?, options).await?)
+        let location = Location::open(&location, archive_flags::credentials(matches))?;
+        Ok::<_, Failure>(if command == "verify" {
+            Archive::open_thoroughly(location, options).await?
+        } else {
+            Archive::open(location, options).await?
+        })
     };
     let work = async {
         let progress = Progress::new("listing the archive");
@@ -73,7 +87,7 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
             "list" => list(&open(&progress).await?.list(), format),
             "verify" => verified(&open(&progress).await?.verify().await?, format),
             _ => {
-                let (target, output, fallback_ttl) = restore_flags(matches)?;
+                let (output, (target, fallback_ttl)) = (output(matches)?, restore_flags(matches)?);
                 restored(&open(&progress).await?.restore(target, &output, fallback_ttl).await?, &output, format)
             }
         }
@@ -81,9 +95,13 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
     block_on(async { Cancellation::new(None)?.or(Box::pin(work)).await.map_err(|cancelled| cancelled.failure(""))? })
 }
 
-fn restore_flags(matches: &ArgMatches) -> Result<(Target, PathBuf, std::time::Duration)> {
+fn output(matches: &ArgMatches) -> Result<PathBuf> {
     let output = given(&OUTPUT, matches).filter(|output| !output.is_empty() && output != "-");
-    let output = output.ok_or_else(|| Failure::arguments("give the snapshot file to write with --output FILE"))?;
+    output.map(PathBuf::from).ok_or_else(|| Failure::arguments("give the snapshot file to write with --output FILE"))
+}
+
+/// The state to restore, and the fallback TTL.
+pub fn restore_flags(matches: &ArgMatches) -> Result<(Target, std::time::Duration)> {
     let target = match (given(&TIME, matches), REV.is_given(matches).then(|| REV.number(matches))) {
         (Some(_), Some(_)) => return Err(Failure::arguments("give either --rev or --time")),
         (Some(time), None) => Target::Time(Time::parse(&time)?),
@@ -93,7 +111,7 @@ fn restore_flags(matches: &ArgMatches) -> Result<(Target, PathBuf, std::time::Du
     };
     let fallback_ttl = parse_period(&FALLBACK_TTL.value(matches)).filter(|ttl| ttl.as_secs() < 9_000_000_000);
     let fallback_ttl = fallback_ttl.ok_or_else(|| Failure::arguments("--fallback-ttl needs a period such as 5m"))?;
-    Ok((target, output.into(), fallback_ttl))
+    Ok((target, fallback_ttl))
 }
 
 fn list(Listing { ranges, gaps, problems }: &Listing, format: Format) -> Result<()> {
@@ -168,18 +186,24 @@ fn verified(verified: &Verified, format: Format) -> Result<()> {
     }
 }
 
-fn restored(Restored { point, keys, leases, bump_revision }: &Restored, output: &Path, format: Format) -> Result<()> {
+fn restored(
+    Restored { point, keys, leases, bump_revision, .. }: &Restored,
+    output: &Path,
+    format: Format,
+) -> Result<()> {
     let (cluster, timeline) = point.origin.clone().unwrap_or_default();
+    let token = Parent { cluster, revision: point.revision }.new_token();
     if format == Format::Json {
         let all = json!({
             "output": output.display().to_string(), "revision": point.revision, "time": point.time.map(Time::rfc_3339),
             "keys": keys, "leases": leases, "cluster": format!("{cluster:x}"), "timeline": timeline,
-            "bumpRevision": bump_revision, "warnings": point.warnings,
+            "bumpRevision": bump_revision, "token": token, "warnings": point.warnings,
         });
         return out::line(&all.to_string());
     }
     point.warnings.iter().for_each(|warning| out::warning(warning));
     let (state, keys, leases) = (describe(point), count(*keys, "key"), count(*leases, "lease"));
     out::line(&format!("Restored revision {state} of the cluster {cluster:x}, with {keys} and {leases}."))?;
+    out::line(&format!("With the token {token}, the archive knows where the new cluster comes from."))?;
     out::line(&super::salvage::next_step(output, Some(*bump_revision)))
 }

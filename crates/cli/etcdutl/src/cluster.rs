@@ -5,6 +5,7 @@
 
 mod flags;
 mod report;
+mod restore;
 
 use std::path::PathBuf;
 
@@ -70,7 +71,7 @@ const ROTATE: CommandSpec = CommandSpec {
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("cluster <subcommand>", "Sets up a secure cluster, and maintains it")
-    .subcommands(&[INIT, ADD_MEMBER, ADD_CLIENT, RENEW, ROTATE]);
+    .subcommands(&[INIT, ADD_MEMBER, ADD_CLIENT, RENEW, ROTATE, restore::COMMAND]);
 
 /// Runs one of the commands.
 pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
@@ -79,14 +80,13 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
         "add-member" => block_on(add_member(matches)),
         "add-client" => block_on(add_client(matches)),
         "renew" => block_on(renew(matches)),
+        "restore" => block_on(restore::run(matches)),
         _ => block_on(rotate(matches)),
     }
 }
 
 fn init(matches: &ArgMatches) -> Result<()> {
-    let output = output(matches)?;
-    let output =
-        output.ok_or_else(|| Failure::arguments("give the directory for the new folders with --output DIR"))?;
+    let output = new_directory(matches)?;
     let hosts = Host::parse_all(&flags::words(matches)?).map_err(failure)?;
     let archive = non_empty(&ARCHIVE, matches)?;
     let archive = archive.as_deref().map(provision::archive_location).transpose().map_err(failure)?;
@@ -137,10 +137,18 @@ async fn rotate(matches: &ArgMatches) -> Result<()> {
 
 /// Opens and locks the folder that `--admin` or the environment names.
 fn admin(matches: &ArgMatches) -> Result<Admin> {
-    let variable = || std::env::var_os("ETCDUTL_ADMIN").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let path = non_empty(&ADMIN, matches)?.map(PathBuf::from).or_else(variable);
+    let path = admin_path(matches)?;
     let path = path.ok_or_else(|| Failure::arguments("give the admin folder with --admin, or load its file env"))?;
     Admin::open(&path).map_err(failure)
+}
+
+fn admin_path(matches: &ArgMatches) -> Result<Option<PathBuf>> {
+    let variable = || std::env::var_os("ETCDUTL_ADMIN").filter(|path| !path.is_empty()).map(PathBuf::from);
+    Ok(non_empty(&ADMIN, matches)?.map(PathBuf::from).or_else(variable))
+}
+
+fn new_directory(matches: &ArgMatches) -> Result<PathBuf> {
+    output(matches)?.ok_or_else(|| Failure::arguments("give the directory for the new folders with --output DIR"))
 }
 
 fn output(matches: &ArgMatches) -> Result<Option<PathBuf>> {

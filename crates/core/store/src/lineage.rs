@@ -240,6 +240,13 @@ impl Lineage {
         self.applied <= other.applied && self.relation(other) == Relation::Same
     }
 
+    /// Whether this store provably has all that was written up to `revision` in the history of `earlier`, which may have
+    /// gone on since. The two can have parted at any mark that `earlier` has not seen.
+    pub fn continues(&self, earlier: &Lineage, revision: i64) -> bool {
+        let is_shared = self.marks.iter().all(|mark| mark.index <= earlier.applied || mark.revision >= revision);
+        !earlier.is_blank() && earlier.is_ancestor_of(self) && revision <= self.revision && is_shared
+    }
+
     /// Whether the two stores provably have different histories.
     pub fn is_apart_from(&self, other: &Lineage) -> bool {
         matches!(self.relation(other), Relation::Apart { .. })

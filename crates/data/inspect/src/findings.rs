@@ -3,6 +3,7 @@
 //! A command sets a global option as a variable, because `etcdctl` refuses a flag whose variable the user has set.
 
 mod availability;
+mod backups;
 mod cluster;
 mod divergence;
 mod histories;
@@ -42,6 +43,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         space::compaction,
         repairs::possible_losses,
         repairs::recent,
+        backups::archivers,
         machines::disks,
         machines::round_trips,
         machines::clocks,

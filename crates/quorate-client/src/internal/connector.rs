@@ -64,4 +64,10 @@ impl Connector {
         let socket = self.dialer.open(deadline).await.map_err(|reason| ConnectError { reason, is_tls: false })?;
         self.dialer.secure(socket, deadline).await.map_err(|reason| ConnectError { reason, is_tls: true })
     }
+
+    /// Performs the TLS handshake, if any, on a socket that a proxy has connected to the endpoint.
+    pub async fn secure(&self, socket: socket::Socket) -> std::result::Result<Stream, ConnectError> {
+        let secured = self.dialer.secure(socket, Instant::now() + self.timeout).await;
+        secured.map_err(|reason| ConnectError { reason, is_tls: true })
+    }
 }

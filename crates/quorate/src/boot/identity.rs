@@ -62,7 +62,13 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
                 "removing all other members from the cluster (--force-new-cluster); start without this flag the next time, \
                  unless this start ends before the member serves clients"
             );
-            Ok(Plan { identity, start: Start::ForceNewCluster, is_initialized: true, join_members: Vec::new() })
+            Ok(Plan {
+                identity,
+                begins_cluster: false,
+                start: Start::ForceNewCluster,
+                is_initialized: true,
+                join_members: Vec::new(),
+            })
         }
         Some(identity) => {
             if is_first_start(config)
@@ -72,7 +78,7 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             }
             refuse_exchanged(config, dialer, identity).await?;
             let start = restart_mode(config, identity, discovered);
-            Ok(Plan { identity, start, is_initialized: true, join_members: Vec::new() })
+            Ok(Plan { identity, begins_cluster: false, start, is_initialized: true, join_members: Vec::new() })
         }
         None => match (rejoin::resume(config, dialer).await?, config.initial_cluster_state) {
             (Some(plan), _) => Ok(plan),
@@ -145,11 +151,13 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     let others: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
     let versions = refuse_old_etcd(dialer, others.iter().collect());
     let ((), survey) = try_join(versions, Survey::take(dialer, &others).map(Ok)).await?;
+    let lists = survey.lists.iter().filter(|(_, list)| list.id == cluster_id);
+    let begins_cluster = lists.flat_map(|(_, list)| &list.members).all(|member| member.client_urls.is_empty());
     if let Some(plan) = rejoin::instead_of_bootstrap(config, dialer, (me, cluster_id), &others, survey).await? {
         return Ok(plan);
     }
     let changes = members.values().map(bootstrap_change).collect();
-    Ok(Plan { identity, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
+    Ok(Plan { identity, begins_cluster, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
 }
 
 /// The entry that adds an initial member, encoded as in etcd.
@@ -232,5 +240,11 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
     })?;
     refuse_many_learners(config, remote.members.iter())?;
     let identity = Identity { member_id: me.id, cluster_id: remote.id };
-    Ok(Plan { identity, start: Start::Join, is_initialized: false, join_members: remote.members.clone() })
+    Ok(Plan {
+        identity,
+        begins_cluster: false,
+        start: Start::Join,
+        is_initialized: false,
+        join_members: remote.members.clone(),
+    })
 }

@@ -12,4 +12,13 @@ pub struct Plan {
     pub(super) is_initialized: bool,
     /// The members of the cluster being joined.
     pub(super) join_members: Vec<Member>,
+    /// Whether the member has no data, and no peer shows that the cluster has begun without it.
+    pub(super) begins_cluster: bool,
+}
+
+impl Plan {
+    /// The id of the empty cluster that this start would begin.
+    pub fn new_cluster(&self) -> Option<u64> {
+        self.begins_cluster.then_some(self.identity.cluster_id)
+    }
 }

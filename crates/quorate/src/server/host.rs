@@ -37,6 +37,11 @@ pub trait Host: Send + Sync {
         lifecycle_log::process_flags(config);
     }
 
+    /// The member is about to begin an empty cluster with this id. An error is the reason to refuse the start.
+    fn check_bootstrap<'a>(&self, _config: &'a Config, _cluster_id: u64) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// The data is loaded. From now on, the member should be shut down gracefully.
     fn opened(&self) {}
 

@@ -89,10 +89,17 @@ async fn run_member(
     };
     let secure = &*held.secure.insert(secure);
     let audit = open_audit_log(config)?;
+    let planned = async {
+        let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
+        if let Some(cluster_id) = plan.new_cluster() {
+            host.check_bootstrap(config, cluster_id).await.map_err(|reason| boot::refused(config, reason))?;
+        }
+        Ok(Some(plan))
+    };
     let plan = tokio::select! {
         biased;
         _ = requested(request) => Ok(None),
-        plan = boot::plan(config, &secure.dialer, discovered.clone()) => plan.map(Some),
+        plan = planned => plan,
     };
     if !matches!(plan, Ok(Some(_))) && !had_directory && !config.data_dir.join("member").exists() {
         // Generated certificates must not stay. The reason for the refusal matters more than an error here.

@@ -21,6 +21,7 @@ mod rpc;
 mod status;
 
 pub use http::debug::profile_page;
+pub use inspection::backups::{can_archive, set_archiver};
 pub use inspection::serve_inspection;
 pub use listen::{Protocols, serve, serve_http};
 pub use metrics::configure_metrics;

@@ -19,6 +19,7 @@ struct Table {
     client_requests_stream: IntCounter,
     api_versions: RwLock<BTreeSet<String>>,
 
+    archiver_failing: IntGauge,
     features: IntGaugeVec,
     health_success: IntCounter,
     health_failures: IntCounter,
@@ -53,6 +54,10 @@ impl Table {
             client_requests_stream: client_requests.with_label_values(&["stream", "unknown"]),
             client_requests,
             api_versions: RwLock::default(),
+            archiver_failing: registry.gauge(
+                "quorate_archiver_failing",
+                "1 if the archiver of this member, or one that reports to it, has a lasting failure.",
+            ),
             features: registry.gauges(
                 "etcd_server_feature_enabled",
                 "Whether or not a feature is enabled. 1 is enabled, 0 is not.",
@@ -117,6 +122,8 @@ pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)
 pub(crate) fn render(handle: &Handle) -> Vec<u8> {
     let _guard = TABLE.scrape_lock.lock();
     handle.refresh_metrics();
+    let archiver = crate::inspection::backups::archiver(handle);
+    TABLE.archiver_failing.set(i64::from(!archiver.failure.is_empty() || !archiver.reported_failure.is_empty()));
     telemetry::metrics::render(telemetry::calls::latencies())
 }
 

@@ -128,6 +128,8 @@ pub struct Config {
     pub archive_location: Option<String>,
     /// Further arguments of `etcdctl archive run`.
     pub archive_args: Vec<String>,
+    /// Begin an empty cluster although the archive has data of a cluster with the same id.
+    pub begin_anew: bool,
     /// Import or join although etcd has keys of API version 2.
     pub discard_v2_keys: bool,
     /// Reject membership changes that risk a loss of quorum.

@@ -12,6 +12,8 @@ pub struct Settings {
     pub member_id: MemberId,
     /// Its cluster.
     pub cluster_id: u64,
+    /// The cluster token if a restore has chosen it, and otherwise empty. Some operators treat their own as a secret.
+    pub restore_token: String,
     /// `--name`
     pub name: String,
     /// The repairs of its data up to this start, oldest first.

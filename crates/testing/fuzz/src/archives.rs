@@ -41,7 +41,13 @@ pub fn read(input: &[u8]) {
         std::fs::write(dir.path().join(format!("{path}-{hash}.zst")), object).expect("a file");
     }
     let (temp_dir, location) = (dir.path().to_owned(), dir.path().to_str().expect("the path is text"));
-    let options = Options { identities: Identities::default(), timeline: None, temp_dir, progress: Arc::new(drop) };
+    let options = Options {
+        identities: Identities::default(),
+        timeline: None,
+        temp_dir,
+        progress: Arc::new(drop),
+        warn: Arc::new(drop),
+    };
     tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(async {
         let archive = Archive::open(Location::open(location, Credentials::Environment).unwrap(), options.clone());
         let is_valid = archive.await.unwrap().verify().await.expect("the store works").problems.is_empty();

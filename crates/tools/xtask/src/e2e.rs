@@ -45,6 +45,7 @@ pub fn with_etcd() -> Result<()> {
 pub fn with_tools() -> Result<()> {
     real_etcd::both()?;
     tools::minio()?;
+    tools::azurite()?;
     module(WITH_TOOLS)
 }
 

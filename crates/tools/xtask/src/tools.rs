@@ -16,6 +16,8 @@ const KUBERNETES: [&str; 4] =
     ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-node=1.34.3", "docker-compose"];
 /// The S3 server for the tests of the archive.
 const MINIO: &str = "minio-server=2025.01.20.14.49.07";
+/// The emulator of Azure for the same tests. It asks for Node 22, but its blob service runs on Node 20.
+const AZURITE: &str = "azurite@3.37.0";
 
 /// Installs a program from crates.io. Returns `PATH` with its directory first.
 pub fn path_with((name, version): (&str, &str)) -> Result<OsString> {
@@ -38,6 +40,17 @@ pub fn kubernetes() -> Result<()> {
 /// Installs MinIO.
 pub fn minio() -> Result<()> {
     conda_forge("minio", &[MINIO])
+}
+
+/// Installs Azurite.
+pub fn azurite() -> Result<()> {
+    create_once(&cache("azurite"), |directory| {
+        shell::require("npm", "npm")?;
+        let mut install = Command::new("npm");
+        install.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error", AZURITE]);
+        install.arg("--prefix").arg(directory);
+        shell::run(install)
+    })
 }
 
 fn conda_forge(name: &str, packages: &[&str]) -> Result<()> {

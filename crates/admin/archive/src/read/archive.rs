@@ -1,16 +1,14 @@
 //! An opened archive, and the retries after an object that cannot be read.
 
 use std::path::PathBuf;
-use std::sync::Arc;
-
-use futures_util::TryStreamExt;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::fetch::Fetcher;
 use super::select::{Point, Target, nearest, select};
 use crate::catalog::{Catalog, Span, Timeline};
-use crate::location::Entry;
+use crate::location::Indexes;
 use crate::name::{Name, ROOT, TimelineId};
-use crate::{Error, Identities, Location, Time};
+use crate::{Error, Identities, Location, Report, Time};
 
 /// The most damaged objects that one command works around.
 const DAMAGED_MAX: usize = 20;
@@ -27,7 +25,9 @@ pub struct Options {
     /// For a copy of a snapshot and its changes.
     pub temp_dir: PathBuf,
     /// Gets the text of each step.
-    pub progress: Arc<dyn Fn(String) + Send + Sync>,
+    pub progress: Report,
+    /// Gets a warning while the store fails and requests are repeated.
+    pub warn: Report,
 }
 
 /// The objects at a location, as they were listed when it was opened.
@@ -38,7 +38,6 @@ pub struct Archive {
     pub(super) highest_revision: i64,
     /// Objects that are missing or damaged.
     pub(super) problems: Vec<String>,
-    pub(super) has_other_version: bool,
 }
 
 impl Archive {
@@ -47,19 +46,37 @@ impl Archive {
     /// # Errors
     /// If the store fails, or has no archive.
     pub async fn open(location: Location, options: Options) -> Result<Archive, Error> {
-        let Options { identities, timeline, temp_dir, progress } = options;
-        let mut catalog = Catalog::default();
-        let mut has_other_version = list(&location, &mut catalog, &*progress).await?;
+        Archive::list_all(location, options, Indexes::Used).await
+    }
+
+    /// Like [`Archive::open`], but asks the store for every name, so that each missing object is known.
+    pub async fn open_thoroughly(location: Location, options: Options) -> Result<Archive, Error> {
+        Archive::list_all(location, options, Indexes::Ignored).await
+    }
+
+    async fn list_all(location: Location, options: Options, indexes: Indexes) -> Result<Archive, Error> {
+        let Options { identities, timeline, temp_dir, progress, warn } = options;
+        location.wait_out_failures(warn);
+        let listed = AtomicU64::new(1);
+        let count = |_: &Name| {
+            let objects = listed.fetch_add(1, Ordering::Relaxed);
+            if objects.is_multiple_of(1000) {
+                progress(format!("listing the archive: {objects} objects"));
+            }
+            true
+        };
+        let mut catalog = Catalog::list(&location, ROOT, indexes, &count).await?;
         // A listing is not atomic. It can miss an object that is written meanwhile, or show one that is deleted.
         if !catalog.problems().is_empty() {
-            let mut again = Catalog::default();
-            list(&location, &mut again, &*progress).await?;
-            has_other_version |= list(&location, &mut catalog, &*progress).await?;
+            let again = Catalog::list(&location, ROOT, Indexes::Ignored, &count).await?;
+            let third = Catalog::list(&location, ROOT, indexes, &count).await?;
+            third.timelines.values().flat_map(Timeline::objects).for_each(|(name, bytes)| catalog.add(name, bytes));
+            catalog.sort();
             catalog = if again.problems().len() < catalog.problems().len() { again } else { catalog };
         }
         let highest = catalog.timelines.values().map(|timeline| timeline.last_revision()).max();
         let highest_revision = highest.ok_or_else(|| {
-            Error::Unavailable(match has_other_version {
+            Error::Unavailable(match catalog.has_other_version {
                 true => format!("the archive in {location} has a newer format: use the release that has written it"),
                 false => match location.to_string().split_once(&format!("/{ROOT}")) {
                     Some((parent, _)) => format!("{location} is inside an archive: give {parent}"),
@@ -68,10 +85,12 @@ impl Archive {
             })
         })?;
         if let Some(id) = timeline {
-            keep_only(&mut catalog, &id)?;
+            let named = catalog.named(&id)?;
+            catalog.timelines.retain(|id, _| named.contains(id));
         }
-        let (problems, fetcher) = (catalog.problems(), Fetcher { location, identities, temp_dir, progress });
-        Ok(Archive { catalog, fetcher, highest_revision, problems, has_other_version })
+        let problems = [catalog.problems(), catalog.read_records(&location).await?].concat();
+        let fetcher = Fetcher { location, identities, temp_dir, progress };
+        Ok(Archive { catalog, fetcher, highest_revision, problems })
     }
 
     /// Calls `read` with a span that has the target. After a damaged object, it tries the other such spans.
@@ -138,7 +157,9 @@ impl Archive {
     }
 
     pub(super) fn other_version(&self) -> Option<String> {
-        self.has_other_version.then(|| "the location also has objects of a newer format, which were ignored".to_owned())
+        self.catalog
+            .has_other_version
+            .then(|| "the location also has objects of a newer format, which were ignored".to_owned())
     }
 
     fn unavailable(&self, target: Target, mut causes: Vec<String>) -> Error {
@@ -180,32 +201,11 @@ impl Archive {
     }
 }
 
-/// Adds the objects of a location. Returns whether some have another version of the format.
-async fn list(location: &Location, catalog: &mut Catalog, progress: &(dyn Fn(String) + Sync)) -> Result<bool, Error> {
-    let (mut listing, mut has_other_version, mut objects) = (location.list(None), false, 0u64);
-    while let Some(entry) = listing.try_next().await? {
-        match entry {
-            Entry::Object(name, bytes) => catalog.add(name, bytes),
-            Entry::OtherVersion => has_other_version = true,
-        }
-        objects += 1;
-        if objects.is_multiple_of(1000) {
-            progress(format!("listing the archive: {objects} objects"));
-        }
-    }
-    catalog.sort();
-    Ok(has_other_version)
-}
-
-/// Removes all but the timeline or the cluster whose id begins with `prefix`.
-fn keep_only(catalog: &mut Catalog, prefix: &str) -> Result<(), Error> {
-    let is_cluster = |cluster: u64| format!("{cluster:x}").starts_with(prefix);
-    catalog.timelines.retain(|id, _| id.name.starts_with(prefix) || is_cluster(id.cluster));
-    let mut ids = catalog.timelines.keys();
-    let problem = match ids.next() {
-        None => "no timeline or cluster has",
-        Some(first) if ids.any(|id| id.cluster != first.cluster || !is_cluster(id.cluster)) => "several timelines have",
-        Some(_) => return Ok(()),
-    };
-    Err(Error::Unavailable(format!("{problem} an id that begins with {prefix}: `etcdutl archive list` shows the ids")))
+/// The highest revision that a location has of a cluster id and of the clusters restored from it, or 0. It needs no key.
+pub async fn last_revision(location: &Location, cluster: u64) -> Result<i64, Error> {
+    let mut catalog = Catalog::list(location, ROOT, Indexes::Used, &|_| true).await?;
+    catalog.read_records(location).await?;
+    let own =
+        catalog.timelines.values().filter(|it| it.id.cluster == cluster || catalog.founder(it.id.cluster) == cluster);
+    Ok(own.map(Timeline::last_revision).max().unwrap_or(0))
 }

@@ -17,7 +17,7 @@ use crate::catalog::{Span, Stored, Timeline};
 use crate::messages::{Events, Fingerprint, Header, PART_BYTES, Summary};
 use crate::name::{Chunk, Label, Name};
 use crate::scratch::{self, blocking};
-use crate::{Error, Identities, Location};
+use crate::{Error, Identities, Location, Report};
 
 /// How many parts and chunks are read at a time.
 const CONCURRENT_PARTS: usize = 6;
@@ -27,7 +27,7 @@ pub struct Fetcher {
     pub location: Location,
     pub identities: Identities,
     pub temp_dir: PathBuf,
-    pub progress: Arc<dyn Fn(String) + Send + Sync>,
+    pub progress: Report,
 }
 
 /// A chunk that was read.

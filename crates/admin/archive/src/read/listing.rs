@@ -34,7 +34,7 @@ pub struct Range {
 pub struct Listing {
     /// By their beginning.
     pub ranges: Vec<Range>,
-    /// The periods between them that no range covers.
+    /// The periods between them that no range covers, and in which the cluster may have changed.
     pub gaps: Vec<(Time, Time)>,
     /// Objects that are missing or were ignored.
     pub problems: Vec<String>,
@@ -43,11 +43,13 @@ pub struct Listing {
 impl Archive {
     /// Reads no object, so it needs no key and finds no damage.
     pub fn list(&self) -> Listing {
-        let ranges: Vec<Range> = self.catalog.ranges().iter().map(|spans| range(spans)).collect();
+        let spans = self.catalog.ranges();
+        let ranges: Vec<Range> = spans.iter().map(|spans| range(spans)).collect();
         let (mut gaps, mut covered) = (Vec::new(), None);
-        for range in &ranges {
+        for (range, spans) in ranges.iter().zip(&spans) {
             gaps.extend(covered.filter(|end| *end < range.from).map(|end| (end, range.from)));
-            covered = covered.max(Some(range.to));
+            let idle_until = self.catalog.after_idle(spans[spans.len() - 1]).map(|next| next.snapshot().time);
+            covered = covered.max(Some(range.to)).max(idle_until);
         }
         Listing { ranges, gaps, problems: self.problems.iter().cloned().chain(self.other_version()).collect() }
     }

@@ -11,26 +11,37 @@ use futures_util::future::OptionFuture;
 
 use super::archive::Archive;
 use super::merge::{Layout, Purpose};
-use super::select::{Point, Target};
+use super::select::{Point, Target, uncertain_users};
 use crate::catalog::Span;
 use crate::messages::{AuthState, Header, LeaseTtl};
-use crate::scratch::blocking;
-use crate::{Error, Time};
+use crate::name::Label;
+use crate::scratch::{self, blocking};
+use crate::{Error, Retain, Time};
 
 /// A lookup can end after the chunk with the lease's key. This many later chunks are searched for it.
 const LOOKAHEAD_CHUNKS: usize = 100;
+/// The same for the auth revision.
+const CONFIRMING_CHUNKS: usize = 5;
 
 /// The result of [`Archive::restore`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// The state in the file.
     pub point: Point,
+    /// The id of its cluster.
+    pub cluster: u64,
     /// The number of keys.
     pub keys: u64,
     /// The number of leases.
     pub leases: u64,
     /// A `--bump-revision` that leads far beyond every revision in the archive.
     pub bump_revision: u64,
+    /// The highest revision in the archive.
+    pub highest_revision: i64,
+    /// The retention of the history.
+    pub retain: Retain,
+    /// The public keys of the given identities for which the history is encrypted.
+    pub recipients: Vec<String>,
 }
 
 impl Archive {
@@ -48,10 +59,7 @@ impl Archive {
         let partial = tempfile::Builder::new().prefix("archive-restore-").suffix(".part").tempfile_in(dir);
         let partial = partial.map_err(Error::file("create a file in", dir))?;
         let file = Arc::new(partial.as_file().try_clone().map_err(Error::file("write", output))?);
-        let write = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
-            archive.write(span, point, (file.clone(), output), fallback_ttl).await
-        };
-        let ((keys, leases), point) = self.with(target, write).await?;
+        let restored = self.restore_into(target, (&file, output), fallback_ttl).await?;
         (self.fetcher.progress)("syncing the snapshot".to_owned());
         blocking(move || file.sync_all()).await.map_err(Error::file("write", output))?;
         partial.persist_noclobber(output).map_err(|failed| match failed.error.kind() {
@@ -59,8 +67,73 @@ impl Archive {
             _ => Error::file("write", output)(failed.error),
         })?;
         File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::file("sync", dir))?;
+        Ok(restored)
+    }
+
+    /// Like [`Archive::restore`], into a temporary file without a name.
+    pub(super) async fn restore_unnamed(
+        &mut self,
+        target: Target,
+        fallback_ttl: Duration,
+    ) -> Result<(Restored, Arc<File>), Error> {
+        let dir = self.fetcher.temp_dir.clone();
+        let file = Arc::new(scratch::file(&dir)?);
+        Ok((self.restore_into(target, (&file, &dir), fallback_ttl).await?, file))
+    }
+
+    async fn restore_into(
+        &mut self,
+        target: Target,
+        (file, path): (&Arc<File>, &Path),
+        fallback_ttl: Duration,
+    ) -> Result<Restored, Error> {
+        let write = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
+            let settings = archive.settings(span).await?;
+            Ok((archive.write(span, point, (file.clone(), path), fallback_ttl).await?, settings))
+        };
+        let (((keys, leases), (retain, recipients)), point) = self.with(target, write).await?;
         let bump_revision = (self.highest_revision - point.revision) as u64 + offline::BUMP_MARGIN;
-        Ok(Restored { point, keys, leases, bump_revision })
+        let cluster = point.origin.as_ref().map_or(0, |(cluster, _)| *cluster);
+        Ok(Restored {
+            point,
+            cluster,
+            keys,
+            leases,
+            bump_revision,
+            highest_revision: self.highest_revision,
+            retain,
+            recipients,
+        })
+    }
+
+    /// The retention and the recipients with which a restored cluster can continue the archive of a span. The keys are
+    /// those of the newest snapshot, if one of them is given, because older ones may have been retired.
+    async fn settings(&self, span: Span<'_>) -> Result<(Retain, Vec<String>), Error> {
+        let retain = self.catalog.heads().iter().filter(|it| it.includes(span.timeline)).map(|it| it.retain()).max();
+        let newest =
+            self.catalog.spans().filter(|it| it.timeline.id.cluster == span.timeline.id.cluster).max_by_key(Span::end);
+        let mut recipients = Vec::new();
+        for span in [newest.unwrap_or(span), span] {
+            if recipients.is_empty() && span.manifest.suffix.is_encrypted {
+                let name = span.timeline.name(Label::Manifest(span.snapshot()), span.manifest.suffix);
+                recipients = self.fetcher.identities.recipients_of(&name, &self.fetcher.location.get(&name).await?);
+            }
+        }
+        Ok((retain.unwrap_or(Retain::Unknown), recipients))
+    }
+
+    /// Whether the archiver has seen these users after a revision of the span. The site may have been lost before that.
+    async fn has_confirmed(&self, span: Span<'_>, revision: i64, users: AuthState) -> bool {
+        let later = &span.chunks[span.chunks_until(revision).saturating_sub(1)..];
+        for chunk in later.iter().take(CONFIRMING_CHUNKS).chain(later.last()) {
+            if let Ok(chunk) = self.fetcher.chunk(span.timeline, chunk).await
+                && chunk.header.auth_covers >= revision
+            {
+                return chunk.header.auth == Some(users);
+            }
+        }
+        let Some(next) = span.timeline.spans().find(|next| next.snapshot().revision >= revision) else { return false };
+        self.fetcher.summary(next).await.is_ok_and(|summary| summary.auth == users)
     }
 
     /// Returns the numbers of keys and leases. No object is read after the first byte is written.
@@ -126,7 +199,10 @@ impl Archive {
         } else if revision < snapshot.revision && has_users {
             let (later, time) = (snapshot.revision, snapshot.time.floor());
             point.warnings.push(format!("users and roles are those of the later revision {later}, at {time}"));
+        } else if revision > snapshot.revision && has_users && !self.has_confirmed(span, revision, restored).await {
+            point.warnings.push(uncertain_users(span));
         }
+        point.warnings.dedup();
 
         let leases = layout.leases(&ttls, &metadata.leases, fallback_seconds);
         let (counts, path, progress) =

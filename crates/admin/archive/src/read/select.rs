@@ -45,28 +45,50 @@ pub async fn select<'a>(
 ) -> Result<Option<(Span<'a>, Point)>, Error> {
     let mut found = Vec::new();
     for span in candidates(catalog, target) {
-        let origin = Some((span.timeline.id.cluster, span.timeline.id.name.clone()));
         let point = match target {
             Target::Newest => Point { revision: span.last_revision(), time: Some(span.end()), ..Point::default() },
             Target::Revision(revision) => Point { revision, ..Point::default() },
             Target::Time(time) => at_time(fetcher, span, time).await?,
         };
-        found.push((span, Point { origin, ..point }));
+        found.push((span, point));
+    }
+    if let Target::Time(time) = target {
+        add_idle(catalog, fetcher, time, &mut found).await?;
     }
     // Of equal states, the one with the later snapshot has the newer users.
     found.sort_by_key(|(span, point)| (point.revision, span.snapshot().time));
     let Some((best, point)) = found.pop() else { return Ok(None) };
+    let mut point = Point { origin: Some((best.timeline.id.cluster, best.timeline.id.name.clone())), ..point };
     let last_seen = best.chunks.last().map(|chunk| chunk.label.arrived).unwrap_or_default().max(best.end());
     let mut others = Vec::new();
     for (span, other) in found {
         let is_consistent = match target {
-            _ if span.timeline.id.cluster != best.timeline.id.cluster => false,
+            _ if span.timeline.id.cluster != best.timeline.id.cluster => {
+                target == Target::Newest && is_replaced(catalog, span, best.timeline)
+            }
+            _ if is_continued(span, best) => true,
+            _ if catalog.are_apart(span.timeline, best.timeline) => {
+                // A restore or a fork can succeed a history. A second bootstrap is another cluster.
+                let lineage = catalog.lineage_of(best.timeline).filter(|it| !it.is_restored());
+                let is_foreign =
+                    lineage.zip(catalog.lineage_of(span.timeline)).is_some_and(|(one, two)| one.has_other_origin(&two));
+                target == Target::Newest && precedes(span, best.timeline) && !is_foreign
+            }
             Target::Newest if span.end().since(last_seen) > CLOCK_SKEW && other.revision < point.revision => false,
             Target::Newest if precedes(span, best.timeline) || best.end().since(span.end()) > CONCURRENT => true,
             _ if is_undone(span.timeline, best.timeline, point.revision) => false,
             _ if is_undone(best.timeline, span.timeline, point.revision) => false,
             _ => agree(fetcher, [span.timeline, best.timeline], [other.revision, point.revision]).await?,
         };
+        // An idle cluster is silent for minutes, so a rehearsal beside it can look like its successor.
+        if catalog.are_apart(span.timeline, best.timeline)
+            && span.timeline.may_grow(best.timeline.id.began().since(span.end()))
+        {
+            point.warnings.push(format!(
+                "this history has begun shortly after the last sign of another. If it is only a copy, add --timeline {}",
+                span.timeline.id.name
+            ));
+        }
         others.extend(Some(span).filter(|_| !is_consistent));
     }
     if let (Target::Revision(revision), true) = (target, others.is_empty()) {
@@ -109,6 +131,16 @@ fn candidates(catalog: &Catalog, target: Target) -> Vec<Span<'_>> {
         Target::Time(time) => (span.snapshot().time..=span.end()).contains(&time),
     };
     let mut found: Vec<_> = catalog.timelines.values().filter_map(|it| it.spans().rfind(has_target)).collect();
+    if target == Target::Newest {
+        // Of two equal states, the one that was continued has the older users, whatever the clocks have said.
+        let heads = catalog.heads();
+        let last: Vec<_> =
+            found.iter().copied().filter(|it| heads.iter().any(|head| head.id == it.timeline.id)).collect();
+        let replaces = |head: &Span<'_>, it: &Span<'_>| {
+            head.timeline.includes(it.timeline) && head.snapshot().revision >= it.last_revision()
+        };
+        found.retain(|it| !last.iter().any(|head| head.timeline.id != it.timeline.id && replaces(head, it)));
+    }
     if let (Target::Revision(revision), true) = (target, found.is_empty()) {
         // A snapshot has the history since the last compaction. The earliest is closest to the revision.
         found.extend(catalog.spans().filter(|it| (it.snapshot().oldest..it.snapshot().revision).contains(&revision)));
@@ -116,6 +148,50 @@ fn candidates(catalog: &Catalog, target: Target) -> Vec<Span<'_>> {
         found.dedup_by_key(|span| span.timeline.id.cluster);
     }
     found
+}
+
+/// Adds the histories that had no archiver at a time, but the same revision before and after it.
+async fn add_idle<'a>(
+    catalog: &'a Catalog,
+    fetcher: &Fetcher,
+    time: Time,
+    found: &mut Vec<(Span<'a>, Point)>,
+) -> Result<(), Error> {
+    let mut ended: Vec<_> =
+        catalog.timelines.values().filter_map(|it| it.spans().rfind(|span| span.end() < time)).collect();
+    ended.sort_by_key(|span| std::cmp::Reverse(span.end()));
+    for span in ended {
+        if found.iter().all(|(other, _)| catalog.are_apart(span.timeline, other.timeline))
+            && let Some(next) = catalog.after_idle(span).filter(|next| next.snapshot().time > time)
+            && is_same(fetcher, [span, next], span.last_revision()).await?
+        {
+            let has_same_users = fetcher.summary(span).await?.auth == fetcher.summary(next).await?.auth;
+            let warnings = (!has_same_users).then(|| uncertain_users(span)).into_iter().collect();
+            found.push((span, Point { revision: span.last_revision(), time: Some(time), origin: None, warnings }));
+        }
+    }
+    Ok(())
+}
+
+pub fn uncertain_users(span: Span<'_>) -> String {
+    format!("users and roles are those of {}, and may have changed since", span.snapshot().time.floor())
+}
+
+/// Whether the history of `later` has all writes of a span's timeline. This does not depend on their clocks. Without a
+/// proof, the revisions decide if the span's times cannot be true.
+fn is_continued(span: Span<'_>, later: Span<'_>) -> bool {
+    let is_misdated = |span: Span<'_>| span.end().since(Time::now()) > CONCURRENT;
+    let is_below = later.timeline.manifests.first().is_some_and(|first| first.label.revision >= span.last_revision());
+    later.timeline.includes(span.timeline)
+        || span.timeline.leads_to(later.timeline.lineage().as_ref())
+        || (span.timeline.lineage().is_none() && is_misdated(span) && !is_misdated(later) && is_below)
+}
+
+/// Whether a restored cluster has taken the place of a span's. A rehearsal, during which its original was written, has not.
+fn is_replaced(catalog: &Catalog, span: Span<'_>, restored: &Timeline) -> bool {
+    let [old, new] = [span.timeline, restored].map(|it| it.id.cluster);
+    let mut timelines = catalog.timelines.values().filter(|it| it.id.cluster == new && !it.manifests.is_empty());
+    catalog.founder(old) == catalog.founder(new) && timelines.all(|it| precedes(span, it))
 }
 
 async fn at_time(fetcher: &Fetcher, span: Span<'_>, time: Time) -> Result<Point, Error> {

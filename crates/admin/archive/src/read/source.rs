@@ -3,17 +3,20 @@
 use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use offline::Backup;
 use proto::mvccpb::KeyValue;
 
 use super::archive::{Archive, Options};
+use super::merge::Layout;
+use super::restore::Restored;
 use super::rows::{KeyRange, Rows, contains};
 use super::select::{Point, Target};
 use super::versions::{Collector, Versions};
 use crate::catalog::Span;
 use crate::scratch::blocking;
-use crate::{Credentials, Error, Location};
+use crate::{Credentials, Error, Location, Retain};
 
 /// Whether a key is wanted.
 type Selection = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
@@ -49,6 +52,36 @@ impl Source {
     /// Whether it is a snapshot file.
     pub fn is_file(&self) -> bool {
         matches!(self.0, Kind::File(_))
+    }
+
+    /// A state as a snapshot file without a name. A source that is such a file is only examined.
+    pub async fn restore(
+        &mut self,
+        target: Target,
+        fallback_ttl: Duration,
+    ) -> Result<(Restored, Option<Arc<File>>), Error> {
+        let rows = match &mut self.0 {
+            Kind::Archive(archive) => {
+                return archive.restore_unnamed(target, fallback_ttl).await.map(|(state, file)| (state, Some(file)));
+            }
+            Kind::File(rows) if target == Target::Newest => rows.clone(),
+            Kind::File(_) => {
+                return Err(Error::Argument(
+                    "--time and --rev need an archive; a snapshot file is restored as it is".to_owned(),
+                ));
+            }
+        };
+        // A snapshot lacks the cluster id. This is the right one as long as the members are the initial ones.
+        let cluster =
+            store::roster::identity::cluster_id(&rows.metadata().roster.members().map(|it| it.id).collect::<Vec<_>>());
+        let (revision, leases) = (rows.revision, rows.metadata().leases.len() as u64);
+        let keys = blocking(move || Layout::of(&rows, revision, revision)).await?.keys;
+        let (point, bump_revision) = (Point { revision, ..Point::default() }, offline::BUMP_MARGIN);
+        let (retain, recipients) = (Retain::Unknown, Vec::new());
+        Ok((
+            Restored { point, cluster, keys, leases, bump_revision, highest_revision: revision, retain, recipients },
+            None,
+        ))
     }
 
     /// The keys of a range, which is given as in a `RangeRequest`. All are held in memory.

@@ -107,12 +107,28 @@ impl Archive {
         // The point's own range comes first.
         earlier.sort_by_key(|first| (first.timeline.id == span.timeline.id, first.snapshot().time));
         let (mut later, mut unconnected) = (None::<Span<'_>>, None);
+        // A restore has undone the later revisions of the cluster before it.
+        let mut until = point.revision;
         for first in earlier.into_iter().rev() {
             let (snapshot, last) = (first.snapshot(), first.last_revision());
-            if let Some(later) = later.filter(|later| later.timeline.id != first.timeline.id) {
+            let parent = later.and_then(|later| self.catalog.parent(later.timeline.id.cluster));
+            if let Some(parent) = parent.filter(|it| it.cluster == first.timeline.id.cluster) {
+                if !(snapshot.oldest..=last).contains(&parent.revision) {
+                    unconnected = unconnected.or(Some(first).filter(|_| last < parent.revision));
+                    continue;
+                }
+                (until, collector.floor) = (parent.revision, collector.floor.min(parent.revision));
+                let mut timelines = self.catalog.timelines.values();
+                if timelines.any(|it| it.id.cluster == parent.cluster && it.last_revision() > until) {
+                    point.warnings.push(format!(
+                        "the cluster was restored to revision {until}. To see the changes that this has undone, add --timeline {:x}",
+                        parent.cluster
+                    ));
+                }
+            } else if let Some(later) = later.filter(|later| later.timeline.id != first.timeline.id) {
                 let common = last.min(later.last_revision());
                 let is_comparable = common >= later.snapshot().oldest.max(snapshot.revision);
-                let is_comparable = is_comparable && first.timeline.id.cluster == later.timeline.id.cluster;
+                let is_comparable = is_comparable && !self.catalog.are_apart(first.timeline, later.timeline);
                 if !is_comparable || !is_same(&self.fetcher, [first, later], common).await? {
                     unconnected = unconnected.or(Some(first));
                     continue;
@@ -122,7 +138,7 @@ impl Archive {
                 let (from, to) = (last + 1, collector.floor);
                 point.warnings.push(format!("the archive lacks some changes of the revisions {from} to {to}"));
             }
-            let chunks = first.chunks[..first.chunks_until(point.revision)].iter().rev();
+            let chunks = first.chunks[..first.chunks_until(until)].iter().rev();
             let (mut chunks, mut next_mark) = (self.fetcher.chunks(first.timeline, chunks), None);
             while let Some(chunk) = chunks.try_next().await? {
                 let marks = &chunk.header.marks;

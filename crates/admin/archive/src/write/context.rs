@@ -2,13 +2,23 @@
 
 use locks::{Mutex, MutexGuard};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use quorate_client::Client;
+use store::Lineage;
 use tokio::sync::{Notify, watch};
 
+use super::clock::Clock;
+use super::health::{Failures, Health, Source};
 use super::metrics::Metrics;
-use crate::name::Name;
-use crate::{Location, Recipients, Time};
+use crate::name::{Name, TimelineId};
+use crate::{Error, Location, Recipients, Retain, Time};
+
+/// The archive is healthy while its age exceeds the interval by no more than this.
+pub const AGE_MAX: Duration = Duration::from_secs(60);
+/// How long an archiver may report no progress before its first snapshot is stored. A hung mount causes no error.
+const SILENCE_MAX: Duration = Duration::from_secs(3 * 60);
 
 /// The flags of `etcdctl archive run`.
 #[derive(Clone)]
@@ -17,8 +27,8 @@ pub struct Settings {
     pub interval: Duration,
     /// The time between snapshots of a cluster that changes.
     pub snapshot_interval: Duration,
-    /// How far back all states stay restorable. With `None`, nothing is deleted.
-    pub retain: Option<Duration>,
+    /// How far back all states stay restorable. With `None`, the archive keeps the retention that it has recorded.
+    pub retain: Option<Retain>,
     /// The keys for which objects are encrypted.
     pub recipients: Recipients,
     /// Whether unencrypted objects may be added to encrypted ones.
@@ -55,6 +65,12 @@ pub enum Event {
     StoreRecovered,
     /// Objects that the newest state needs were deleted by someone else. A new snapshot follows.
     Vanished,
+    /// This retention applies to the timeline.
+    Retaining { retain: Retain },
+    /// The location has histories with this cluster id that are not provably this archiver's.
+    OtherHistories { histories: usize },
+    /// Reported every second.
+    Health(Health),
     /// Retention has deleted objects.
     Expired { objects: u64 },
     /// Retention has failed, and is repeated later.
@@ -63,9 +79,24 @@ pub enum Event {
     Stopped { revision: i64 },
 }
 
-/// The state of the current timeline in the store.
-#[derive(Clone, Debug, Default)]
+/// The member that a timeline follows, and what is known about its history.
+#[derive(Clone)]
+pub struct Followed {
+    pub timeline: TimelineId,
+    pub client: Client,
+    pub lineage: Option<Lineage>,
+    pub restore_token: String,
+}
+
+/// The state of the current timeline.
+#[derive(Clone, Default)]
 pub struct Position {
+    /// `None` until it has begun.
+    pub followed: Option<Followed>,
+    /// `None` until the archive was read.
+    pub retain: Option<Retain>,
+    /// Whether the last upload has found no space.
+    pub is_full: bool,
     /// The newest manifest, while it and all later chunks are believed to exist.
     pub manifest: Option<Name>,
     /// The number of stored chunks.
@@ -81,8 +112,14 @@ pub struct Context {
     pub location: Location,
     pub settings: Settings,
     pub metrics: Metrics,
-    /// Notified after each snapshot.
-    pub retention: Notify,
+    /// Asks for a pass of the upkeep.
+    pub upkeep: Notify,
+    /// A snapshot waits for the record, because a timeline without one is never deleted. It does not wait for a second
+    /// attempt.
+    pub may_upload: watch::Sender<bool>,
+    pub clock: Mutex<Clock>,
+    failures: Mutex<Failures>,
+    last_event: Mutex<Instant>,
     position: Mutex<Position>,
     report: Box<dyn Fn(Event) + Send + Sync>,
     is_stopping: watch::Sender<bool>,
@@ -90,12 +127,73 @@ pub struct Context {
 
 impl Context {
     pub fn new(location: Location, settings: Settings, report: Box<dyn Fn(Event) + Send + Sync>) -> Context {
-        let (metrics, retention, is_stopping) = (Metrics::new(), Notify::new(), watch::Sender::new(false));
-        Context { location, settings, metrics, retention, position: Mutex::default(), report, is_stopping }
+        let (metrics, clock, last_event) = (Metrics::new(), Mutex::new(Clock::new()), Mutex::new(Instant::now()));
+        let (upkeep, may_upload, failures, position, is_stopping) = Default::default();
+        Context {
+            location,
+            settings,
+            metrics,
+            upkeep,
+            may_upload,
+            clock,
+            failures,
+            last_event,
+            position,
+            report,
+            is_stopping,
+        }
+    }
+
+    /// Prepares for a new timeline.
+    pub fn reset(&self) {
+        *self.position() = Position::default();
+        self.may_upload.send_replace(false);
+    }
+
+    pub fn now(&self) -> Time {
+        self.clock.lock().now()
     }
 
     pub fn report(&self, event: Event) {
+        if !matches!(event, Event::Health(_)) {
+            *self.last_event.lock() = Instant::now();
+        }
         (self.report)(event);
+    }
+
+    /// Counts a failure. It lasts until [`Context::recover`].
+    pub fn fail(&self, source: Source, error: &str) {
+        self.metrics.failed(source);
+        self.failures.lock().add(source, error);
+    }
+
+    pub fn recover(&self, source: Source) {
+        self.failures.lock().end(source);
+    }
+
+    pub fn lasting(&self, source: Source) -> Option<String> {
+        self.failures.lock().lasting(source)
+    }
+
+    pub fn health(&self) -> Health {
+        let cause = [Source::Store, Source::Snapshot, Source::Cluster].into_iter().find_map(|it| self.lasting(it));
+        Health::Blocked(match (cause, self.metrics.age(self.now())) {
+            (Some(cause), _) => cause,
+            (_, Some(age)) if age <= AGE_MAX + self.settings.interval => return Health::Working,
+            (_, Some(age)) => format!("the archive is {} s old", age.as_secs()),
+            _ if self.last_event.lock().elapsed() <= SILENCE_MAX => return Health::Starting,
+            _ => format!("no snapshot is stored, and {} does not respond", self.location),
+        })
+    }
+
+    /// Stores an object. If the location has become full, retention runs at once.
+    pub async fn put(&self, name: &Name, object: Bytes) -> Result<(), Error> {
+        let result = self.location.put(name, object).await;
+        let is_full = result.as_ref().is_err_and(Error::is_full);
+        if !std::mem::replace(&mut self.position().is_full, is_full) && is_full {
+            self.upkeep.notify_one();
+        }
+        result
     }
 
     pub fn position(&self) -> MutexGuard<'_, Position> {
@@ -115,7 +213,7 @@ impl Context {
     pub fn lose(&self, manifest: &Name) {
         if self.position().manifest.take_if(|newest| newest == manifest).is_some() {
             self.metrics.restorable(0, Time(0));
-            self.metrics.failed("store");
+            self.metrics.failed(Source::Store);
             self.report(Event::Vanished);
         }
     }

@@ -60,7 +60,7 @@ pub async fn download(context: &Context, client: &Client) -> Result<Image, Faile
     let (dir, shown) = (&context.settings.temp_dir, Shown(context));
     let file = Arc::new(scratch::file(dir)?);
     let mut snapshot = in_time(client.snapshot()).await?;
-    let (time, mut buffer, mut bytes) = (Time::now(), Vec::new(), 0);
+    let (time, mut buffer, mut bytes) = (context.now(), Vec::new(), 0);
     loop {
         let piece = in_time(snapshot.recv()).await?;
         if let Some(piece) = &piece {

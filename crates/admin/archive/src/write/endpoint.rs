@@ -15,10 +15,8 @@ use socket::Listener;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use super::context::Context;
+use super::context::{AGE_MAX, Context};
 
-/// The archive is healthy while its age exceeds the interval by no more than this.
-const AGE_MAX: Duration = Duration::from_secs(60);
 const CONNECTIONS_MAX: usize = 64;
 /// A connection has one request, which must arrive in this time.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,8 +41,8 @@ fn page(path: &str, context: &Context) -> Response<String> {
     let health = |status: StatusCode, reason: &str| {
         (status, "application/json", format!(r#"{{"health":"{}","reason":"{reason}"}}"#, status.is_success()))
     };
-    let (status, kind, body) = match (path, context.metrics.age()) {
-        ("/metrics", _) => (StatusCode::OK, prometheus::TEXT_FORMAT, context.metrics.text()),
+    let (status, kind, body) = match (path, context.metrics.age(context.now())) {
+        ("/metrics", _) => (StatusCode::OK, prometheus::TEXT_FORMAT, context.metrics.text(context.now())),
         ("/health", None) => health(StatusCode::SERVICE_UNAVAILABLE, "no snapshot is stored"),
         ("/health", Some(age)) if age > AGE_MAX + context.settings.interval => {
             health(StatusCode::SERVICE_UNAVAILABLE, &format!("the archive is {} s old", age.as_secs()))

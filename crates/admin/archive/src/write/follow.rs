@@ -8,14 +8,17 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use proto::etcdserverpb::{HashKvResponse, LeaseTimeToLiveRequest, RangeRequest, WatchCreateRequest, WatchResponse};
+use proto::quoratepb::{SurveyRequest, SurveyResponse};
 use quorate_client::{Client, ErrorKind, Watcher};
 use tokio::sync::mpsc::UnboundedSender;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
+use super::clock::Clock;
 use super::context::{Context, Event};
 use super::download::{Failed, Image, download};
+use super::health::Source;
 use super::recorder::{Broken, Probe};
 use super::recording::Recording;
 use super::schedule::{Download, Request};
@@ -31,6 +34,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 const PROBE_FAILURES_WHILE_DOWNLOADING: u32 = 5;
 /// How many intervals pass between requests for the auth revision. Each is an entry in the log.
 const AUTH_INTERVALS: u32 = 3;
+/// How long a chunk waits for the auth revision.
+const AUTH_WAIT: Duration = Duration::from_millis(250);
+/// How many intervals pass between requests for the lineage, unless there is an election.
+const SURVEY_INTERVALS: u32 = 20;
+/// A jump of the system's clock that lasts this long is a correction.
+const JUMP_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long a watch may be silent while it has revisions to deliver.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const HASH_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -74,7 +83,9 @@ pub struct Member<'a> {
 enum Done {
     /// With the number of watch responses when it was sent.
     Probe(u64, quorate_client::Result<Probe>),
-    Auth(quorate_client::Result<AuthState>),
+    /// With the revision that was complete when it was sent.
+    Auth(i64, quorate_client::Result<AuthState>),
+    Survey(Option<Box<SurveyResponse>>),
     Lease(i64, quorate_client::Result<i64>),
     Hash(Instant, quorate_client::Result<HashKvResponse>),
     Snapshot(Request, i64, Result<Image, Failed>),
@@ -118,6 +129,10 @@ struct Follower<'a> {
     /// `None` while a request is open.
     next_auth: Option<Instant>,
     auth_asked: Instant,
+    /// Until when a chunk waits for the auth revision. The watch is not read meanwhile, so that the answer covers all of it.
+    cut_by: Option<Instant>,
+    /// The time and the term of the last request for the lineage.
+    surveyed: (Instant, u64),
     hash: Step<KvHash>,
     snapshot: Step<(Request, i64, Image)>,
     snapshot_began: Instant,
@@ -136,18 +151,29 @@ pub async fn follow(
     reason: &str,
 ) -> End {
     let client = member.client.clone().with_timeout(Some(context.settings.request_timeout));
-    let behind_at = recording.as_ref().and_then(Recording::behind_at);
+    let (is_resumed, behind_at) = (recording.is_some(), recording.as_ref().and_then(Recording::behind_at));
     let opened = context.unless_stopped(async {
-        let first = probe(client.clone()).await?;
+        match recording {
+            // The machine may have been suspended. The measured time is then the wrong one.
+            Some(recording) => recording.check_clock(Duration::ZERO).map_err(End::Broken)?,
+            None => *context.clock.lock() = Clock::new(),
+        }
+        let first = probe(context, client.clone()).await?;
+        let is_etcd = !client.is_quorate().await.unwrap_or(false);
+        let survey = if is_etcd { None } else { survey(&client).await };
         let recording = match recording {
-            Some(recording) => recording.recorder.resume(first).map(|()| recording).map_err(End::Broken)?,
+            Some(recording) => recording,
             none => none.insert(Recording::begin(context, jobs, first, reason)),
         };
+        recording.identify(&client, survey).map_err(End::Broken)?;
+        if is_resumed {
+            recording.recorder.resume(first).map_err(End::Broken)?;
+        }
         recording.leases.ask_again();
         let ((key, range_end), start_revision) =
             (quorate_client::range::prefix_range(b""), recording.recorder.watch_from());
         // etcd takes quadratic time to cut a response into fragments: a minute for a deletion of 100,000 keys.
-        recording.is_etcd = !client.is_quorate().await.unwrap_or(false);
+        recording.is_etcd = is_etcd;
         let fragment = recording.needs_fragments || !recording.is_etcd;
         let create = WatchCreateRequest { key, range_end, start_revision, fragment, ..Default::default() };
         let resuming = client.clone().with_resumed_watches();
@@ -169,6 +195,8 @@ pub async fn follow(
         failed_probes: 0,
         next_auth: Some(Instant::now()),
         auth_asked: Instant::now(),
+        cut_by: None,
+        surveyed: (Instant::now(), 0),
         hash: Step::Idle,
         snapshot: Step::Idle,
         snapshot_began: Instant::now(),
@@ -180,16 +208,22 @@ pub async fn follow(
     [&mut cuts, &mut ticks].into_iter().for_each(|timer| timer.set_missed_tick_behavior(MissedTickBehavior::Skip));
     let mut stopping = std::pin::pin!(context.stopping());
     loop {
+        let cut_by = follower.cut_by;
         let handled = tokio::select! {
-            response = stream.recv() => follower.receive(response),
+            response = stream.recv(), if cut_by.is_none() => follower.receive(response),
             Some(done) = follower.calls.next() => follower.finish(done),
             _ = ticks.tick() => follower.tick(),
-            _ = cuts.tick() => follower.recording.cut().map_err(End::Broken),
+            _ = cuts.tick(), if cut_by.is_none() => follower.prepare_cut(),
+            () = async { sleep_until(cut_by.unwrap_or_else(Instant::now)).await }, if cut_by.is_some() => follower.cut(),
             () = &mut stopping, if follower.closing.is_none() => {
-                follower.closing = Some((Instant::now(), Time::now()));
+                follower.closing = Some((Instant::now(), context.now()));
                 follower.tick()
             }
         };
+        // The watch is read for a whole interval, however slow the answer was.
+        if cut_by.is_some() {
+            cuts.reset();
+        }
         if let Err(end) = handled.and_then(|()| follower.advance()) {
             return follower.abandon(end);
         }
@@ -218,20 +252,16 @@ impl<'a> Follower<'a> {
 
     /// Sends the periodic requests.
     fn tick(&mut self) -> Result<(), End> {
+        self.recording.check_clock(JUMP_TIME_MAX).map_err(End::Broken)?;
         let (client, now) = (self.member.client, Instant::now());
         if !std::mem::replace(&mut self.is_probing, true) {
             let limit = Some(PROBE_TIMEOUT).filter(|_| self.member.has_others);
             let client = limit.map_or_else(|| client.clone(), |limit| client.clone().with_timeout(Some(limit)));
             let responses = self.responses;
-            self.calls.push(probe(client).map(move |probe| Done::Probe(responses, probe)).boxed());
+            self.calls.push(probe(self.context, client).map(move |probe| Done::Probe(responses, probe)).boxed());
         }
-        if self.next_auth.take_if(|next| now >= *next).is_some() {
-            self.auth_asked = now;
-            let auth = |status: proto::etcdserverpb::AuthStatusResponse| AuthState {
-                revision: status.auth_revision,
-                is_enabled: status.enabled,
-            };
-            self.calls.push(client.auth_status().map(move |status| Done::Auth(status.map(auth))).boxed());
+        if self.next_auth.is_some_and(|next| now >= next) {
+            self.ask_for_users();
         }
         if self.closing.is_some() || self.recording.recorder.is_unchecked() {
             return Ok(());
@@ -246,12 +276,44 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
+    /// Cuts a chunk once it can say whether users have changed before its writes. Otherwise a restore could return those
+    /// writes with a user that was deleted earlier, and give no warning.
+    fn prepare_cut(&mut self) -> Result<(), End> {
+        if !self.recording.may_cut() && self.cut_by.is_none() {
+            return Ok(());
+        } else if self.recording.recorder.header.auth_covers >= self.recording.recorder.position().revision {
+            return self.cut();
+        }
+        self.cut_by.get_or_insert_with(|| Instant::now() + AUTH_WAIT);
+        self.ask_for_users();
+        Ok(())
+    }
+
+    fn cut(&mut self) -> Result<(), End> {
+        self.cut_by = None;
+        self.recording.cut().map_err(End::Broken)
+    }
+
+    /// Does nothing while such a request is open.
+    fn ask_for_users(&mut self) {
+        if self.next_auth.take().is_some() {
+            self.auth_asked = Instant::now();
+            let revision = self.recording.recorder.position().revision;
+            let auth = self
+                .member
+                .client
+                .auth_status()
+                .map_ok(|it| AuthState { revision: it.auth_revision, is_enabled: it.enabled });
+            self.calls.push(auth.map(move |auth| Done::Auth(revision, auth)).boxed());
+        }
+    }
+
     fn ask_for_snapshot(&mut self) {
         let (context, client, request) = (self.context, self.member.client, self.recording.request(Instant::now()));
         let sequence = self.recording.recorder.position().sequence;
         let image = async move {
             // The member may have sent events that its snapshot does not have yet.
-            probe(client.clone()).await.map_err(Failed::Cluster)?;
+            probe(context, client.clone()).await.map_err(Failed::Cluster)?;
             download(context, client).await
         };
         (self.snapshot, self.snapshot_began) = (Step::Asked, request.at);
@@ -282,9 +344,24 @@ impl<'a> Follower<'a> {
                     Err(error) => return Err(error.into()),
                 }
             }
-            Done::Auth(result) => {
+            Done::Auth(revision, result) => {
                 self.next_auth = Some(now + settings.interval * AUTH_INTERVALS);
-                recorder.header.auth = result.ok().or(recorder.header.auth);
+                // The marks of a term are complete after its first request, which this one may have been.
+                let is_due =
+                    recorder.term() > self.surveyed.1 || now - self.surveyed.0 > settings.interval * SURVEY_INTERVALS;
+                if is_due && !*is_etcd {
+                    self.surveyed = (now, recorder.term());
+                    self.calls.push(survey(self.member.client).map(|it| Done::Survey(it.map(Box::new))).boxed());
+                }
+                if let Ok(auth) = result {
+                    (recorder.header.auth, recorder.header.auth_covers) = (Some(auth), revision);
+                }
+                if self.cut_by.is_some() {
+                    return if result.is_ok() { self.prepare_cut() } else { self.cut() };
+                }
+            }
+            Done::Survey(survey) => {
+                self.recording.identify(self.member.client, survey.map(|it| *it)).map_err(End::Broken)?
             }
             Done::Lease(id, result) => {
                 leases.done(id, result.is_err());
@@ -308,6 +385,7 @@ impl<'a> Follower<'a> {
                 self.snapshot = Step::Idle;
                 let error = match result {
                     Ok(image) if image.revision >= request.revision => {
+                        self.context.recover(Source::Snapshot);
                         self.snapshot = Step::Ahead((request, sequence, image));
                         return Ok(());
                     }
@@ -318,7 +396,7 @@ impl<'a> Follower<'a> {
                         refused => return Err(refused),
                     },
                 };
-                self.context.metrics.failed("snapshot");
+                self.context.fail(Source::Snapshot, &error);
                 self.context.report(Event::SnapshotFailed { error });
             }
         }
@@ -402,8 +480,12 @@ impl<'a> Follower<'a> {
     }
 }
 
-async fn probe(client: Client) -> quorate_client::Result<Probe> {
-    let sent = Time::now();
+async fn survey(client: &Client) -> Option<SurveyResponse> {
+    client.survey(SurveyRequest { local: true, ..SurveyRequest::default() }).await.ok()
+}
+
+async fn probe(context: &Context, client: Client) -> quorate_client::Result<Probe> {
+    let sent = context.now();
     let request = RangeRequest { key: "health".into(), count_only: true, ..RangeRequest::default() };
     let header = client.range(request).await?.header.unwrap_or_default();
     Ok(Probe { sent, revision: header.revision, cluster: header.cluster_id, term: header.raft_term })

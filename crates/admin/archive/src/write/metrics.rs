@@ -1,21 +1,20 @@
 //! The metrics of an archiver.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use prometheus::core::Collector;
-use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
+use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder};
 
+use super::health::Source;
 use crate::Time;
-
-/// The values of the label `source`.
-const SOURCES: [&str; 4] = ["cluster", "snapshot", "store", "retention"];
 
 pub struct Metrics {
     registry: Registry,
-    started: Time,
+    started: Instant,
     age: Gauge,
     restorable_time: Gauge,
     failures: IntCounterVec,
+    pub failing: IntGaugeVec,
     pub restorable_revision: IntGauge,
     pub snapshot_time: Gauge,
     pub snapshots: IntCounter,
@@ -40,17 +39,21 @@ impl Metrics {
         let counter = |name, help| register(&registry, IntCounter::with_opts(opts(name, help)));
         let failures = opts("failures_total", "The number of failed attempts, by what has failed.");
         let failures = register(&registry, IntCounterVec::new(failures, &["source"]));
-        for source in SOURCES {
-            failures.with_label_values(&[source]);
+        let failing = opts("failing", "1 for what has kept failing for more than 10 seconds.");
+        let failing = register(&registry, IntGaugeVec::new(failing, &["source"]));
+        for source in Source::ALL {
+            failing.with_label_values(&[source.label()]);
+            failures.with_label_values(&[source.label()]);
         }
         Metrics {
-            started: Time::now(),
+            started: Instant::now(),
             age: seconds("age_seconds", "The time since the restorable timestamp, or since the start if that is 0."),
             restorable_time: seconds(
                 "restorable_timestamp_seconds",
                 "All writes of keys before this time can be restored. It is 0 while no snapshot is stored.",
             ),
             failures,
+            failing,
             restorable_revision: gauge("restorable_revision", "The newest revision that can be restored."),
             snapshot_time: seconds("snapshot_timestamp_seconds", "The time of the newest stored snapshot."),
             snapshots: counter("snapshots_total", "The number of stored snapshots."),
@@ -63,9 +66,8 @@ impl Metrics {
         }
     }
 
-    pub fn failed(&self, source: &str) {
-        assert!(SOURCES.contains(&source));
-        self.failures.with_label_values(&[source]).inc();
+    pub fn failed(&self, source: Source) {
+        self.failures.with_label_values(&[source.label()]).inc();
     }
 
     pub fn restorable(&self, revision: i64, time: Time) {
@@ -74,14 +76,14 @@ impl Metrics {
     }
 
     /// The time since the last moment that can be restored, if there is one.
-    pub fn age(&self) -> Option<Duration> {
+    pub fn age(&self, now: Time) -> Option<Duration> {
         let time = Time((self.restorable_time.get() * 1000.0).round() as i64);
-        (time.0 > 0).then(|| Time::now().since(time))
+        (time.0 > 0).then(|| now.since(time))
     }
 
     /// In Prometheus' text format.
-    pub fn text(&self) -> String {
-        self.age.set(self.age().unwrap_or_else(|| Time::now().since(self.started)).as_secs_f64());
+    pub fn text(&self, now: Time) -> String {
+        self.age.set(self.age(now).unwrap_or_else(|| self.started.elapsed()).as_secs_f64());
         TextEncoder::new().encode_to_string(&self.registry.gather()).expect("the metrics are valid")
     }
 }

@@ -18,8 +18,6 @@ use crate::{Error, Time};
 
 /// Revisions that arrive in the same period of this many milliseconds share a mark.
 const MARK_PERIOD: i64 = 100;
-/// Times never decrease within a timeline. A clock that goes back further than this ends it.
-const CLOCK_STEP_MAX: Duration = Duration::from_secs(10);
 /// The most reads that are remembered while the watch lags behind.
 const PROBES_MAX: usize = 1000;
 
@@ -44,8 +42,10 @@ pub enum Broken {
     RevisionWentBack { from: i64, to: i64 },
     #[error("the cluster has gone back from term {from} to {to}")]
     TermWentBack { from: u64, to: u64 },
-    #[error("the clock has gone back from {from} to {to}")]
-    ClockWentBack { from: Time, to: Time },
+    #[error("the clock has jumped from {from} to {to}")]
+    ClockJumped { from: Time, to: Time },
+    #[error("the cluster has another history than the recorded one")]
+    OtherHistory,
     #[error("the cluster's revision {0} is not the recorded one")]
     OtherRevision(i64),
     #[error("the watch has not repeated the recorded revision {0}")]
@@ -80,6 +80,8 @@ pub struct Recorder {
     last_chunk: Chunk,
     /// The auth state in the last chunk or snapshot.
     last_auth: Option<AuthState>,
+    /// The revision that the auth state in the last chunk covers.
+    last_auth_covers: i64,
     events: Vec<u8>,
     pub header: Header,
 }
@@ -98,8 +100,9 @@ impl Recorder {
             chunk,
             last_chunk: chunk,
             last_auth: None,
+            last_auth_covers: probe.revision,
             events: Vec::new(),
-            header: Header { after: probe.revision, ..Header::default() },
+            header: Header { after: probe.revision, auth_covers: probe.revision, ..Header::default() },
         }
     }
 
@@ -111,6 +114,11 @@ impl Recorder {
     /// The revision of the last probe.
     pub fn newest_revision(&self) -> i64 {
         self.last_probe.revision
+    }
+
+    /// The term of the last probe.
+    pub fn term(&self) -> u64 {
+        self.last_probe.term
     }
 
     pub fn event_bytes(&self) -> usize {
@@ -161,8 +169,6 @@ impl Recorder {
             return Err(Broken::RevisionWentBack { from: last.revision, to: probe.revision });
         } else if probe.term < last.term {
             return Err(Broken::TermWentBack { from: last.term, to: probe.term });
-        } else if last.sent.since(probe.sent) > CLOCK_STEP_MAX {
-            return Err(Broken::ClockWentBack { from: last.sent, to: probe.sent });
         }
         self.last_probe = probe;
         if self.probes.len() == PROBES_MAX {
@@ -236,6 +242,7 @@ impl Recorder {
         let has_content = !self.events.is_empty() || !marks.is_empty() || !leases.is_empty() || !hashes.is_empty();
         let confirms_last_write = last.confirmed < last.arrived.ceil() && self.chunk.confirmed >= last.arrived.ceil();
         has_content
+            || self.header.auth_covers > self.last_auth_covers
             || self.header.auth.zip(self.last_auth).is_some_and(|(now, last)| now != last)
             || (confirms_last_write && last.revision > self.first_revision)
             || (self.chunk.confirmed > last.confirmed && self.chunk.confirmed.since(last.confirmed) >= heartbeat)
@@ -243,11 +250,12 @@ impl Recorder {
 
     /// Ends the chunk, possibly within a revision. Returns its label and its content.
     pub fn cut(&mut self) -> (Chunk, Vec<u8>) {
-        let (after, auth) = (self.chunk.revision, self.header.auth);
-        let next = Header { after, is_continued: self.revision > after, auth, ..Header::default() };
+        let (after, auth, auth_covers) = (self.chunk.revision, self.header.auth, self.header.auth_covers);
+        let next = Header { after, is_continued: self.revision > after, auth, auth_covers, ..Header::default() };
         let mut content = std::mem::take(&mut self.events);
         content.extend(std::mem::replace(&mut self.header, next).encode_to_vec());
         (self.last_chunk, self.last_auth) = (self.chunk, auth.or(self.last_auth));
+        self.last_auth_covers = auth_covers;
         self.chunk.sequence += 1;
         (self.last_chunk, content)
     }
@@ -317,7 +325,7 @@ mod tests {
             assert_eq!((label.confirmed, events), (Time(1000), 2));
         }
         let good = probe(2000, 6);
-        for other in [probe(2000, 5), probe(-20_000, 6), Probe { cluster: 2, ..good }, Probe { term: 1, ..good }] {
+        for other in [probe(2000, 5), Probe { cluster: 2, ..good }, Probe { term: 1, ..good }] {
             assert!(recorder().resume(other).is_err(), "{other:?}");
         }
         assert!(matches!(add(&mut recorder(), 1020, &[(8, "c")]), Err(Broken::OutOfOrder { sent: 8, last: 6 })));

@@ -4,23 +4,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::etcdserverpb::WatchResponse;
+use proto::quoratepb::SurveyResponse;
+use quorate_client::Client;
+use store::Lineage;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
-use super::context::{Context, Event};
+use super::context::{Context, Event, Followed, Position};
 use super::download::Image;
 use super::leases::Leases;
 use super::recorder::{Broken, Probe, Recorder};
 use super::schedule::{Request, Schedule};
 use super::spool::Spool;
 use super::upload::Job;
-use crate::Time;
 use crate::name::{Label, TimelineId};
+use crate::{Retain, Time};
 
 /// A chunk is cut early at this size before compression.
 const CHUNK_BYTES: usize = 4 << 20;
+/// A smaller chunk is not cut while another waits for the store.
+const WAITING_CHUNK_BYTES: usize = 1 << 20;
 /// How many intervals pass between the chunks of an idle cluster.
-const HEARTBEAT_INTERVALS: u32 = 100;
+pub const HEARTBEAT_INTERVALS: u32 = 100;
 /// The most chunks that wait for the store.
 const PENDING_CHUNKS_MAX: i64 = 100_000;
 
@@ -63,7 +68,7 @@ impl Recording {
     }
 
     pub fn add(&mut self, response: &WatchResponse) -> Result<(), Broken> {
-        let (time, now) = (Time::now(), Instant::now());
+        let (time, now) = (self.context.now(), Instant::now());
         for event in &response.events {
             if let Some(kv) = self.recorder.add(event, time)? {
                 self.leases.see(kv, now, self.context.settings.interval);
@@ -76,6 +81,39 @@ impl Recording {
             self.recorder.complete(time);
         }
         Ok(())
+    }
+
+    /// Takes the history of the cluster from a member's survey. etcd and older versions of Quorate tell none.
+    pub fn identify(&self, client: &Client, survey: Option<SurveyResponse>) -> Result<(), Broken> {
+        let (SurveyResponse { lineage, restore_token, .. }, mut position) =
+            (survey.unwrap_or_default(), self.context.position());
+        let (lineage, last) = (lineage.parse::<Lineage>().ok(), position.followed.clone());
+        let both = last.as_ref().and_then(|it| it.lineage.as_ref()).zip(lineage.as_ref());
+        if both.is_some_and(|(was, is)| was.is_apart_from(is)) {
+            return Err(Broken::OtherHistory);
+        } else if last.is_none() || (lineage.is_some() && both.is_none_or(|(was, is)| !was.has_marks_of(is))) {
+            self.context.upkeep.notify_one();
+        }
+        let (old_lineage, old_token) = last.map(|it| (it.lineage, it.restore_token)).unwrap_or_default();
+        let (lineage, restore_token) =
+            (lineage.or(old_lineage), if restore_token.is_empty() { old_token } else { restore_token });
+        position.followed =
+            Some(Followed { timeline: self.id.clone(), client: client.clone(), lineage, restore_token });
+        Ok(())
+    }
+
+    /// Fails if the system's clock has been ignored for at least this long.
+    pub fn check_clock(&self, limit: Duration) -> Result<(), Broken> {
+        let mut clock = self.context.clock.lock();
+        let from = clock.now();
+        if clock.jump() >= Some(limit) { Err(Broken::ClockJumped { from, to: Time::now() }) } else { Ok(()) }
+    }
+
+    /// Whether the interval may end a chunk. If uploads take longer than it, their queue would grow without a limit. The
+    /// chunks grow instead.
+    pub fn may_cut(&self) -> bool {
+        self.context.position().chunks == self.recorder.position().sequence
+            || self.recorder.event_bytes() >= WAITING_CHUNK_BYTES
     }
 
     /// Passes a chunk to the uploader, if there is anything to record.
@@ -115,8 +153,8 @@ impl Recording {
     /// Advances the restorable time of a cluster that has not changed since the last upload.
     pub fn confirm_idle(&self) {
         let position = self.recorder.position();
-        let stored = self.context.position().clone();
-        if (stored.revision, stored.chunks) == (position.revision, position.sequence) {
+        let Position { revision, chunks, .. } = *self.context.position();
+        if (revision, chunks) == (position.revision, position.sequence) {
             self.context.advance(position.revision, position.confirmed);
         }
     }
@@ -132,8 +170,9 @@ impl Recording {
         Request { at, revision, auth, change_bytes: self.change_bytes }
     }
 
-    pub fn is_snapshot_due(&self, now: Instant) -> bool {
+    pub fn is_snapshot_due(&mut self, now: Instant) -> bool {
         let stored = self.context.position();
+        self.schedule.retain = stored.retain.and_then(Retain::period);
         let is_due =
             self.schedule.is_snapshot_due(self.request(now), stored.manifest.is_some(), &self.context.settings);
         is_due && !stored.is_uploading_snapshot

@@ -1,4 +1,4 @@
-//! Tells the cluster how recent the archive is, for `etcdctl doctor --production`.
+//! Tells the cluster and the archiver's own program how recent the archive is, and what fails.
 
 use std::time::Duration;
 
@@ -6,26 +6,44 @@ use proto::quoratepb::ReportBackupRequest;
 use quorate_client::Client;
 use tokio::time::{Instant, sleep};
 
-use super::context::Context;
+use super::context::{Context, Event};
+use super::health::{Health, Source};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A change between restorable and not is reported sooner.
+/// A change between restorable and not, or between failing and not, is reported sooner.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Never returns.
-pub async fn repeatedly<T>(client: &Client, context: &Context) -> T {
+/// For `etcdctl doctor`. Never returns.
+pub async fn to_cluster<T>(client: &Client, context: &Context) -> T {
     let client = client.clone().with_timeout(Some(context.settings.request_timeout));
-    let mut last: Option<(Instant, bool)> = None;
+    let mut last: Option<(Instant, [bool; 2])> = None;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let age = context.metrics.age();
+        let age = context.metrics.age(context.now());
         let (is_restorable, age_seconds) = (age.is_some(), age.unwrap_or_default().as_secs());
-        let has_begun = context.metrics.timelines.get() > 0;
-        if !has_begun || last.is_some_and(|(at, was)| was == is_restorable && at.elapsed() < REPORT_INTERVAL) {
+        let failure = match context.health() {
+            // The report arrives only when this has ended, and the cluster has its own findings until then.
+            Health::Blocked(cause) if context.lasting(Source::Cluster).is_none() => cause,
+            _ => context.lasting(Source::Retention).unwrap_or_default(),
+        };
+        let (has_begun, state) = (context.metrics.timelines.get() > 0, [is_restorable, failure.is_empty()]);
+        if !has_begun || last.is_some_and(|(at, was)| was == state && at.elapsed() < REPORT_INTERVAL) {
             continue;
         }
         // etcd does not know the call. Other failures also affect the recording, which reports them.
-        let _ = client.report_backup(ReportBackupRequest { is_restorable, age_seconds }).await;
-        last = Some((Instant::now(), is_restorable));
+        let _ = client.report_backup(ReportBackupRequest { is_restorable, age_seconds, failure }).await;
+        last = Some((Instant::now(), state));
+    }
+}
+
+/// Never returns.
+pub async fn to_program<T>(context: &Context) -> T {
+    loop {
+        for source in Source::ALL {
+            context.metrics.failing.with_label_values(&[source.label()]).set(context.lasting(source).is_some().into());
+        }
+        context.report(Event::Health(context.health()));
+        sleep(HEALTH_INTERVAL).await;
     }
 }

@@ -48,12 +48,14 @@ pub struct Schedule {
     next_hash: Instant,
     /// The revision of the last hash, and how long it took.
     pub last_hash: (i64, Duration),
+    /// The period of the retention.
+    pub retain: Option<Duration>,
 }
 
 impl Schedule {
     pub fn new(now: Instant) -> Schedule {
-        let (retry_pause, auth_pause, last_hash) = Default::default();
-        Schedule { last_snapshot: None, next_snapshot: now, retry_pause, auth_pause, next_hash: now, last_hash }
+        let (retry_pause, auth_pause, last_hash, retain) = Default::default();
+        Schedule { last_snapshot: None, next_snapshot: now, retry_pause, auth_pause, next_hash: now, last_hash, retain }
     }
 
     fn has_snapshot(&self) -> bool {
@@ -65,7 +67,7 @@ impl Schedule {
         let is_needed = self.last_snapshot.filter(|_| is_stored).is_none_or(|(last, summary)| {
             let age = now.at - last.at;
             // Without new snapshots, the heartbeats of an idle cluster would never expire.
-            let is_outdated = now.revision > last.revision || settings.retain.is_some_and(|retain| age >= retain);
+            let is_outdated = now.revision > last.revision || self.retain.is_some_and(|retain| age >= retain);
             (age >= settings.snapshot_interval && is_outdated)
                 || (age >= self.auth_pause && self.has_new_users(now.auth))
                 || now.change_bytes - last.change_bytes > summary.bytes.max(CHANGE_BYTES_MIN)
@@ -137,7 +139,7 @@ mod tests {
         Settings {
             interval: Duration::from_secs(3),
             snapshot_interval: HOUR * 6,
-            retain: Some(HOUR * 48),
+            retain: None,
             recipients: crate::Recipients::default(),
             may_stop_encrypting: false,
             temp_dir: Default::default(),
@@ -175,7 +177,7 @@ mod tests {
     fn a_snapshot_needs_a_reason() {
         let settings = settings();
         let first = Request { at: Instant::now(), revision: 5, auth: None, change_bytes: 0 };
-        let mut schedule = Schedule::new(first.at);
+        let mut schedule = Schedule { retain: Some(HOUR * 48), ..Schedule::new(first.at) };
         assert!(schedule.is_snapshot_due(first, false, &settings));
         let auth = AuthState { revision: 3, is_enabled: false };
         schedule.pause_snapshots(first.at, first.at + Duration::from_secs(10), Download::Complete, &settings);

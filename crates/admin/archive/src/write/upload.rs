@@ -12,8 +12,9 @@ use prost::Message;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::context::{Context, Event, Position};
+use super::context::{Context, Event};
 use super::download::Image;
+use super::health::Source;
 use super::spool::Spooled;
 use crate::Error;
 use crate::messages::PART_BYTES;
@@ -53,7 +54,6 @@ struct Uploader<'a> {
 /// Returns when the queue is closed and its objects are stored. The result is false if chunks are useless, because
 /// their snapshot has not come or has vanished.
 pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) -> bool {
-    *context.position() = Position::default();
     let mut uploader =
         Uploader { context, chunks: VecDeque::new(), snapshot: None, has_snapshot: false, next_check: Instant::now() };
     let mut reported: Option<Instant> = None;
@@ -79,9 +79,12 @@ pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) -> bool {
             continue;
         };
         match result {
-            Ok(()) => reported.take().into_iter().for_each(|_| context.report(Event::StoreRecovered)),
+            Ok(()) => {
+                context.recover(Source::Store);
+                reported.take().into_iter().for_each(|_| context.report(Event::StoreRecovered));
+            }
             Err(error) => {
-                context.metrics.failed("store");
+                context.fail(Source::Store, &error.to_string());
                 uploader.next_check = Instant::now();
                 if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                     reported = Some(Instant::now());
@@ -135,6 +138,7 @@ impl Uploader<'_> {
     /// Stores the next part, or the manifest.
     async fn store_part(&mut self) -> Result<(), Error> {
         let (context, snapshot) = (self.context, self.snapshot.as_mut().expect("there is a snapshot"));
+        drop(context.may_upload.subscribe().wait_for(|may_upload| *may_upload).await);
         if snapshot.sealed.is_none() {
             snapshot.sealed = Some(seal(context, snapshot).await?);
         }
@@ -156,14 +160,14 @@ impl Uploader<'_> {
         context.metrics.snapshots.inc();
         context.metrics.snapshot_time.set(time.0 as f64 / 1000.0);
         context.report(Event::SnapshotStored { revision, bytes });
-        context.retention.notify_one();
+        context.upkeep.notify_one();
         Ok(())
     }
 }
 
 async fn put(context: &Context, name: &Name, object: Bytes) -> Result<(), Error> {
     let bytes = object.len() as u64;
-    context.location.put(name, object).await?;
+    context.put(name, object).await?;
     context.metrics.uploads.inc();
     context.metrics.uploaded_bytes.inc_by(bytes);
     Ok(())

@@ -1,13 +1,13 @@
 //! `archive run`: continuous backup. The crate `archive` does the work, and this file logs it.
 
+use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
-use archive::time::parse_period;
-use archive::write::{Event, Settings};
+use archive::write::{Event, Health, Settings};
 use archive::{Location, Recipients};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, TEMP_DIR, given};
+use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, PARENT_PID_VARIABLE, RETAIN, TEMP_DIR, given, period};
 use cmdline::cancellation::Cancellation;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
@@ -25,7 +25,6 @@ use crate::global::Session;
 const INTERVAL: Flag = Flag::text("interval", "3s", "The longest time for which a change waits before its upload");
 const SNAPSHOT_INTERVAL: Flag =
     Flag::text("snapshot-interval", "6h", "The time between snapshots of a cluster that changes");
-const RETAIN: Flag = Flag::text("retain", "7d", "How far back every state stays restorable, or `forever`");
 const RECIPIENT: Flag = Flag::new("recipient", Kind::Texts, "", "Encrypt for these public keys of age (age1...)");
 const RECIPIENTS_FILE: Flag = Flag::text("recipients-file", "", "Encrypt for the public keys in this file");
 const UNENCRYPTED: Flag =
@@ -38,7 +37,8 @@ const INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
 const RUN: CommandSpec = CommandSpec {
     long: "\
 Stores a snapshot, then all changes, until it is stopped. The location is a directory or s3://bucket/prefix. S3 needs
-the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
+the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL. gs:// needs
+GOOGLE_APPLICATION_CREDENTIALS, and az:// needs AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY.
 
 Give the endpoints of all members, and a user with the role root if authentication is enabled. `etcdutl archive` lists,
 verifies and restores an archive.
@@ -68,13 +68,26 @@ pub const COMMAND: CommandSpec = CommandSpec {
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
+    archive(matches)
+        .await
+        .inspect_err(|failure| tell_member(&Health::Blocked(failure.text.clone().unwrap_or_default())))
+}
+
+/// A member that has exited cannot read this. Its archiver must still store the last changes.
+fn tell_member(health: &Health) {
+    if std::env::var_os(PARENT_PID_VARIABLE).is_some() {
+        drop(writeln!(std::io::stdout(), "{health}"));
+    }
+}
+
+async fn archive(matches: &ArgMatches) -> Result<()> {
     let location = archive_flags::location("run", matches)?;
     let interval = period(&INTERVAL, matches)?;
     if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
         return Err(Failure::arguments("--interval must be between 10ms and 1h"));
     }
     let snapshot_interval = period(&SNAPSHOT_INTERVAL, matches)?;
-    let retain = (RETAIN.value(matches) != "forever").then(|| period(&RETAIN, matches)).transpose()?;
+    let retain = archive_flags::retain(matches)?;
     let keys = RECIPIENT.list(matches);
     // An unset variable must not turn encryption off.
     if keys.is_empty() && RECIPIENT.is_given(matches) {
@@ -83,10 +96,13 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let recipients = Recipients::new(keys, given(&RECIPIENTS_FILE, matches).as_deref().map(Path::new))?;
     let session = Session::without_login(matches, &[]).await?;
     let (temp_dir, request_timeout) = (archive_flags::temp_dir(matches), session.command_timeout);
-    let (may_stop_encrypting, kept) = (UNENCRYPTED.is_on(matches), retain.map(|it| duration(it.as_secs_f64())));
+    let (may_stop_encrypting, kept) = (
+        UNENCRYPTED.is_on(matches),
+        retain.map(|it| it.period().map_or(it.to_string(), |it| duration(it.as_secs_f64()))),
+    );
     let started = [
         ("location", Value::from(&*location)),
-        ("retain", kept.as_deref().unwrap_or("forever").into()),
+        ("retain", kept.as_deref().unwrap_or("as recorded").into()),
         ("encrypted", (!recipients.is_empty()).into()),
     ];
     let settings =
@@ -101,13 +117,6 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let progress = Mutex::new(None);
     let report = move |event| report(event, &started, &mut progress.lock());
     Ok(archive::write::run(&session.client, location, settings, listener, report, stop).await?)
-}
-
-fn period(flag: &Flag, matches: &ArgMatches) -> Result<Duration> {
-    let text = flag.value(matches);
-    parse_period(&text).ok_or_else(|| {
-        Failure::arguments(format!("--{} {text:?} is not a period: give one such as 30s, 12h or 7d", flag.name))
-    })
 }
 
 async fn listen(given: &str) -> Result<TcpListener> {
@@ -143,6 +152,13 @@ fn report(event: Event, started: &[(&str, Value)], progress: &mut Option<Progres
         Event::StoreFailed { error } => log::line("warn", "the store has failed", &[("error", &error)]),
         Event::StoreRecovered => log::line("info", "the store works again", &[]),
         Event::Vanished => log::line("warn", "objects have vanished from the store; taking a new snapshot", &[]),
+        Event::Health(health) => tell_member(&health),
+        Event::Retaining { retain } => log::info("applying the retention", [("retain", retain.to_string().into())]),
+        Event::OtherHistories { histories } => {
+            let fields =
+                [("histories", histories.into()), ("advice", "`etcdutl archive prune` shows and removes them".into())];
+            log::info("other histories keep their own retention", fields);
+        }
         Event::Expired { objects } => log::info("removed expired objects", [("objects", objects.into())]),
         Event::RetentionFailed { error } => log::line("warn", "cannot remove expired objects", &[("error", &error)]),
         Event::Stopped { revision } => log::info("stopped", [("revision", revision.into())]),

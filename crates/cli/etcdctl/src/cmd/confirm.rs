@@ -1,18 +1,12 @@
 //! The confirmation of previewed changes, and the advice after an interruption, for `revert` and `restore-namespace`.
 
-use std::io::IsTerminal;
-
 use clap::ArgMatches;
+use cmdline::confirm::ask;
 use cmdline::fail::{Exit, Failure, Result};
-use cmdline::flag::Flag;
-use cmdline::out;
 use inspect::words::{count, grouped};
 use past::WriteError;
 
 use super::past_flags::TIME;
-
-pub const DRY_RUN: Flag = Flag::switch("dry-run", "Show all changes, and make none");
-pub const YES: Flag = Flag::switch("yes", "Do not ask for confirmation").short('y');
 
 /// The number of entries in a list of the preview, except in a dry run.
 const PREVIEW_MAX: usize = 20;
@@ -29,19 +23,7 @@ pub fn excerpt(entries: impl ExactSizeIterator<Item = String>, is_dry: bool) -> 
 
 /// Succeeds with `--yes`, or if the user at a terminal agrees.
 pub fn confirm(matches: &ArgMatches, is_json: bool, keys: usize) -> Result<()> {
-    if YES.is_on(matches) {
-        return Ok(());
-    }
-    if is_json || !std::io::stdin().is_terminal() || !out::is_terminal() {
-        return Err(Failure::new(Exit::Error, "nothing was changed; add --yes to make these changes"));
-    }
-    out::write(format!("Change {}? [y/N] ", count(keys as u64, "key")).as_bytes())?;
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer)?;
-    match answer.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(Failure::new(Exit::Error, "nothing was changed")),
-    }
+    ask(matches, (!is_json).then_some(&format!("Change {}?", count(keys as u64, "key"))))
 }
 
 /// How to complete the changes that lead to `revision`.

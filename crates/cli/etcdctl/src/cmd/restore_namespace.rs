@@ -5,6 +5,7 @@ mod preview;
 use archive::read::Target;
 use clap::ArgMatches;
 use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use cmdline::confirm::{DRY_RUN, YES};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::out;
@@ -14,7 +15,7 @@ use inspect::words::count;
 use namespace::{Advice, Error, Layout, Options, Restore};
 use past::Scope;
 
-use super::confirm::{DRY_RUN, YES, again, confirm, interrupted};
+use super::confirm::{again, confirm, interrupted};
 use super::diff::is_json;
 use super::past_flags::{self, TIME, history_command, unreadable, warn};
 use crate::advice;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use archive::read::{Point, Source, Target};
 use clap::ArgMatches;
 use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use cmdline::confirm::{DRY_RUN, YES};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
@@ -18,7 +19,7 @@ use proto::etcdserverpb::LeaseTimeToLiveRequest;
 use quorate_client::Client;
 use serde_json::{Value, json};
 
-use super::confirm::{DRY_RUN, YES, again, confirm, excerpt, interrupted};
+use super::confirm::{again, confirm, excerpt, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
 use super::past_flags::{self, TIME, history_command, scope, unreadable, warn};

@@ -11,7 +11,8 @@ use cmdline::text::utf8;
 
 pub const OUTPUT: Flag = Flag::text("output", "", "The new folder (default: beside the admin folder)");
 pub const ADMIN: Flag = Flag::text("admin", "", "The admin folder (default: $ETCDUTL_ADMIN, which its file env sets)");
-pub const ARCHIVE: Flag = Flag::text("archive", "", "Back up continuously to this directory or s3://bucket/prefix");
+pub const ARCHIVE: Flag =
+    Flag::text("archive", "", "Back up continuously to this directory or bucket (s3://, gs:// or az://)");
 pub const LIFETIME: Flag = Flag::text("cert-lifetime", "", "The lifetime of the certificate (default: 365d)");
 pub const PREFIX: Flag = Flag::text("prefix", "", "Allow the keys that begin with this");
 pub const READ_ONLY: Flag = Flag::switch("read-only", "Allow only reading them");

@@ -16,16 +16,7 @@ pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<
     }
     let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
-    let backup = match archive {
-        None => "There is no backup yet. Set archive-location in each etcd.yaml, or use --archive.".to_owned(),
-        Some(bucket) if bucket.starts_with("s3://") => {
-            format!("For the backup to {bucket}, each member needs the AWS_* variables; see its etcd.default.")
-        }
-        Some(directory) => format!(
-            "The backup goes to {directory}. Mount that from another machine on every host, writable for the \
- members, which need the same uid."
-        ),
-    };
+    let backup = backup_advice(archive);
     out::line(&format!(
         "Wrote {}, with folders for {}, and admin for you.\n\
          Each folder has the keys of the authorities, and so gives full access. Keep them private.\n\
@@ -35,6 +26,48 @@ pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<
         start_steps(&members),
         word(&output.join("admin/env")),
     ))
+}
+
+/// `old` is the admin folder whose authorities were kept.
+pub fn restored(
+    output: &Path,
+    hosts: &[Host],
+    folders: &[PathBuf],
+    revision: i64,
+    archive: Option<&str>,
+    old: Option<&Admin>,
+) -> Result<()> {
+    let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
+    let clients = match old {
+        Some(_) => "If the addresses have changed, give each application the file `endpoints` of its new folder.",
+        None => "Run `etcdutl cluster add-client` again for each application, with its old name and prefix.",
+    };
+    out::line(&format!(
+        "\nWrote {}. The cluster continues at revision {revision}.\n\
+         Its folders have all data and give full access. Keep them private, and use them in place of the old ones.\n{}\n\n\
+         Unless this is a rehearsal, first stop any old member that still runs, and move its folder aside.\n\n{}\n\
+         2. Check the cluster:\n\n     \
+         . {}\n     etcdctl doctor --production\n\n\
+         3. Delete `data` from the folders here, so that no host gets this old state later.\n4. {clients}",
+        output.display(),
+        backup_advice(archive),
+        start_steps(&members),
+        word(&output.join("admin/env")),
+    ))
+}
+
+fn backup_advice(archive: Option<&str>) -> String {
+    match archive {
+        None => "There is no backup yet. Set archive-location in each etcd.yaml, or use --archive.".to_owned(),
+        Some(bucket) if bucket.contains("://") => {
+            let variables = if bucket.starts_with("s3:") { "AWS_*" } else { "store's" };
+            format!("For the backup to {bucket}, each member needs the {variables} variables; see its etcd.default.")
+        }
+        Some(directory) => format!(
+            "The backup goes to {directory}. Mount that from another machine on every host, writable for the \
+             members, which need the same uid."
+        ),
+    }
 }
 
 /// The advice of the quorum table in `docs/guides/availability.md`.

@@ -15,10 +15,11 @@ const ARCHIVE_SECONDS_MAX: f64 = 15.0 * 60.0;
 /// A daily snapshot may be an hour late.
 const SNAPSHOT_SECONDS_MAX: f64 = 25.0 * 3600.0;
 /// The unsafe flags, with their consequences.
-const UNSAFE_FLAGS: [(&str, Severity, &str); 9] = [
+const UNSAFE_FLAGS: [(&str, Severity, &str); 10] = [
     ("--force-new-cluster", Critical, "its next start removes all other members"),
     ("--unsafe-no-fsync", Critical, "acknowledged writes are lost if its machine stops"),
     ("--strict-reconfig-check=false", Warning, "a change of the membership can lose the quorum"),
+    ("--begin-anew", Warning, "after a loss of all members, an empty cluster begins although there is a backup"),
     ("--pre-vote=false", Warning, "a member that was cut off forces an election when it returns"),
     ("--enable-pprof", Warning, "profiles need no user"),
     ("--socket-reuse-port", Warning, "a second process can take connections at its ports"),

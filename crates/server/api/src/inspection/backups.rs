@@ -1,28 +1,67 @@
-//! What this member has learned about backups since its start.
+//! What this member has learned about backups since its start, from its own archiver and from the reports of any.
 
 use locks::{Mutex, MutexGuard};
+use member::ids::MemberId;
 use node::Handle;
-use proto::quoratepb::{Backups, ReportBackupRequest};
-use std::time::SystemTime;
+use proto::quoratepb::{Archiver, Backups, Observation, PeerRequest, ReportBackupRequest};
+use std::time::{Duration, Instant, SystemTime};
 
-fn locked(handle: &Handle) -> MutexGuard<'_, Backups> {
-    handle.extension::<Mutex<Backups>>().lock()
+/// An archiver repeats its report every 10 seconds. Reports do not name their sender, so a good one must not erase the
+/// failure of another archiver. Failures expire instead.
+const FAILURE_LIFETIME: Duration = Duration::from_secs(30);
+const FAILURE_CHARACTERS_MAX: usize = 1000;
+
+#[derive(Default)]
+struct Known {
+    backups: Backups,
+    own: Archiver,
+    reported: Option<(Instant, String)>,
+}
+
+fn locked(handle: &Handle) -> MutexGuard<'_, Known> {
+    handle.extension::<Mutex<Known>>().lock()
 }
 
 pub(crate) fn known(handle: &Handle) -> Backups {
-    *locked(handle)
+    locked(handle).backups
+}
+
+/// The state of this member's archiver, with the recent failure of any.
+pub(crate) fn archiver(handle: &Handle) -> Archiver {
+    let known = locked(handle);
+    let reported = known.reported.clone().filter(|(at, _)| at.elapsed() < FAILURE_LIFETIME);
+    Archiver { reported_failure: reported.map(|(_, text)| text).unwrap_or_default(), ..known.own.clone() }
+}
+
+/// Records that this member can run an archiver, and why that cannot archive. `failure` is empty if it can.
+pub fn set_archiver(handle: &Handle, failure: &str) {
+    locked(handle).own = Archiver { is_configured: true, failure: shortened(failure), ..Archiver::default() };
+}
+
+/// Whether another member answers, and runs an archiver when it is its turn. An older Quorate does not tell, and is
+/// trusted to.
+pub async fn can_archive(handle: &Handle, id: MemberId) -> bool {
+    let observation = super::ask::<Observation>(handle, id, &PeerRequest::default()).await.ok().flatten();
+    observation.is_some_and(|it| it.archiver.is_none_or(|it| it.is_configured && it.failure.is_empty()))
 }
 
 /// A client has been sent a complete snapshot.
 pub(crate) fn record_snapshot(handle: &Handle) {
-    locked(handle).snapshot_time = inspect::seconds(SystemTime::now());
+    locked(handle).backups.snapshot_time = inspect::seconds(SystemTime::now());
 }
 
 /// The report has an age and no time, because the archiver's clock may differ.
-pub(crate) fn record_report(handle: &Handle, report: ReportBackupRequest) {
-    let (mut backups, now) = (locked(handle), inspect::seconds(SystemTime::now()));
-    backups.report_time = now;
+pub(crate) fn record_report(handle: &Handle, report: &ReportBackupRequest) {
+    let (mut known, now) = (locked(handle), inspect::seconds(SystemTime::now()));
+    known.backups.report_time = now;
     if report.is_restorable {
-        backups.archive_time = backups.archive_time.max(now - report.age_seconds as f64);
+        known.backups.archive_time = known.backups.archive_time.max(now - report.age_seconds as f64);
     }
+    if !report.failure.is_empty() {
+        known.reported = Some((Instant::now(), shortened(&report.failure)));
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.chars().filter(|it| !it.is_control()).take(FAILURE_CHARACTERS_MAX).collect()
 }

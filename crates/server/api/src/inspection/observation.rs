@@ -48,6 +48,7 @@ fn read(handle: &Handle) -> Observation {
         has_auto_compaction: handle.settings().has_auto_compaction,
         setup,
         backups,
+        archiver: Some(backups::archiver(handle)),
         successors,
         ..now
     }

@@ -73,7 +73,10 @@ pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result
     let previous = cursor.and_then(|cursor| SurveyResponse::decode(&cursor[..]).ok()).unwrap_or_default();
     let diagnosis = (!local).then(|| ::inspect::diagnose(&mut members, &previous.members));
     let cursor = encoded(&SurveyResponse { members: members.iter().map(for_cursor).collect(), ..Default::default() });
-    Ok(encoded(&SurveyResponse { header: header(handle, handle.view().revision()), members, diagnosis, cursor, user }))
+    let (view, token) = (handle.view(), &handle.settings().restore_token);
+    let (lineage, restore_token) = if local { (view.lineage().to_string(), token.clone()) } else { Default::default() };
+    let header = header(handle, view.revision());
+    Ok(encoded(&SurveyResponse { header, members, diagnosis, cursor, user, lineage, restore_token }))
 }
 
 /// What the next diagnosis needs of a member.
@@ -94,7 +97,7 @@ pub(super) async fn activity(permit: Permit<'_>, request: ActivityRequest) -> Re
 
 pub(super) async fn report_backup(permit: Permit<'_>, request: ReportBackupRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
-    inspection::backups::record_report(handle, request);
+    inspection::backups::record_report(handle, &request);
     Ok(encoded(&ReportBackupResponse { header: header(handle, handle.revision()) }))
 }
 

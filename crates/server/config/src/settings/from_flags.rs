@@ -87,6 +87,7 @@ impl Config {
             strict_first_start: values.boolean("strict-first-start"),
             torn_tail_timeout: non_negative(values, "torn-tail-timeout")?,
             archive_location: Some(values.text("archive-location")).filter(|location| !location.is_empty()),
+            begin_anew: values.boolean("begin-anew"),
             archive_args: security::list(values, "archive-args"),
             discard_v2_keys: values.boolean("discard-v2-keys"),
             strict_reconfig_check: values.boolean("strict-reconfig-check"),

@@ -17,7 +17,10 @@ pub(super) fn resolve(values: &mut Values, path: &str) -> Result<(), String> {
     }
     let file = std::path::absolute(path).map_err(|error| format!("cannot find the folder of the file: {error}"))?;
     let folder = file.parent().and_then(Path::to_str).ok_or("the path of the file's folder is not UTF-8")?;
-    let absolute = |text: &str| match text.is_empty() || text.starts_with('/') || text.starts_with("s3:") {
+    let absolute = |text: &str| match text.is_empty()
+        || text.starts_with('/')
+        || ["s3:", "gs:", "az:"].iter().any(|it| text.starts_with(it))
+    {
         true => text.to_owned(),
         false if text.contains("://") => text.to_owned(),
         false => format!("{}/{text}", folder.trim_end_matches('/')),

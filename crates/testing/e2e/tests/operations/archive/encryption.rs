@@ -35,7 +35,9 @@ async fn only_the_key_of_a_recipient_reads_an_encrypted_archive() {
     let (cluster, secrets) = archive_secrets(&format!("--recipient {}", KEYS[0].0), &archive).await;
     for file in archive.objects("") {
         let bytes = std::fs::read(&file).expect("an object");
-        assert!(bytes.starts_with(b"age-encryption.org/v1\n") && name(&file).ends_with(".zst.age"), "{file:?}");
+        // The next archiver must read the retention without a key.
+        let is_encrypted = bytes.starts_with(b"age-encryption.org/v1\n") && name(&file).ends_with(".zst.age");
+        assert_eq!(is_encrypted, !name(&file).starts_with("record-"), "{file:?}");
         assert!(!secrets.iter().any(|secret| contains(&bytes, secret)), "{file:?}");
     }
     for (file, (_, identity)) in ["right", "wrong"].into_iter().zip(KEYS) {

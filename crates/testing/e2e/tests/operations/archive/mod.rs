@@ -7,12 +7,15 @@ mod histories;
 mod keys;
 mod outages;
 mod retention;
+mod stores;
 pub mod support;
 mod timelines;
 mod times;
 mod users;
 
 pub mod with_tools {
+    mod azure;
     mod proxy;
     pub mod s3;
+    mod tunnel;
 }

@@ -1,7 +1,10 @@
 //! What `--retain` removes and keeps.
 
 use super::support::*;
-use testkit::{our_program, until};
+use client::Client;
+use std::path::PathBuf;
+use testkit::archiver::Archiver;
+use testkit::{Cluster, our_program, until};
 
 #[tokio::test]
 async fn retention_keeps_the_last_state_other_clusters_and_foreign_files() {
@@ -90,5 +93,166 @@ async fn a_stop_fails_if_the_snapshot_has_vanished() {
         // Retention may have noticed it in time for a new snapshot.
         Some(0) => drop(archive.expect("", &client, revision).await),
         code => assert_eq!(code, Some(1)),
+    }
+}
+
+const SHORT: &str = "--interval 20ms --snapshot-interval 50ms --retain 300ms";
+
+/// Writes a value, and waits for a snapshot that has it.
+async fn put_in_snapshot(client: &Client, archiver: &Archiver, value: impl AsRef<[u8]>) -> i64 {
+    let (snapshots, revision) = (archiver.metric("snapshots_total").await, put(client, "k", value).await);
+    archiver.reaches("snapshots_total", snapshots + 1.0).await;
+    revision
+}
+
+/// Archives three snapshots. Returns the objects with data.
+async fn fill(archive: &Archive, cluster: &Cluster, flags: &str) -> Vec<PathBuf> {
+    let mut archiver = archive.start(&endpoints(cluster), &format!("{FAST} --snapshot-interval 50ms {flags}")).await;
+    for value in ["a", "b"] {
+        put_in_snapshot(&cluster.client(), &archiver, value).await;
+    }
+    archiver.stop().await;
+    archive.objects("0000000")
+}
+
+async fn twin(program: PathBuf) {
+    let ((mut cluster, _), archive) = (single(program).await, Archive::new());
+    let kept = fill(&archive, &cluster, "--retain forever").await;
+    cluster.kill_all();
+    testkit::damage::wipe(&cluster.members[0].data);
+    cluster.start_all();
+    cluster.leader().await;
+    // The twin has the same change at the last revision of the first cluster, and passes it.
+    let client = cluster.client();
+    for value in ["other", "b", "c"] {
+        put(&client, "k", value).await;
+    }
+    let mut archiver = archive.start(&endpoints(&cluster), SHORT).await;
+    archiver.logged("removed expired objects").await;
+    archiver.stop().await;
+    archive.etcdutl("prune --yes").await.expect(0, &["forever"]);
+    let chosen = format!("prune --retain 100ms --timeline {}", text(&archive.ranges().await[0]["timeline"]));
+    archive.etcdutl("prune --yes --retain 100ms").await.expect(128, &["--timeline"]);
+    archive.etcdutl(&chosen).await.expect(1, &["EVERYTHING", "--yes"]);
+    archive.etcdutl(&format!("{chosen} --yes --dry-run")).await.expect(0, &[]);
+    assert!(kept.iter().all(|file| file.exists()));
+
+    archive.etcdutl(&format!("{chosen} --yes")).await.expect(0, &["Removed"]);
+    assert!(!kept[0].parent().expect("a timeline").exists());
+    archive.expect("", &client, 4).await;
+}
+
+#[tokio::test]
+async fn a_cluster_with_the_same_id_keeps_its_backup_until_that_is_pruned() {
+    twin(our_program()).await;
+}
+
+#[tokio::test]
+async fn a_copy_of_the_data_directory_does_not_shorten_the_backup_of_its_original() {
+    let ((mut cluster, _), archive) = (single(our_program()).await, Archive::new());
+    let kept = fill(&archive, &cluster, "--retain forever").await;
+    cluster.kill_all();
+    let mut copy = Cluster::plan("archive-copy", 1, &[]);
+    std::fs::create_dir_all(&copy.members[0].data).expect("a directory");
+    testkit::command::copy(&cluster.members[0].data.join("member"), &copy.members[0].data);
+    copy.start_all();
+    copy.leader().await;
+    archive.start(&endpoints(&copy), SHORT).await.logged("removed expired objects").await;
+    assert!(kept.iter().all(|file| file.exists()));
+}
+
+/// `recorded` is `unknown` for the archive of a release that wrote no records.
+async fn forgotten_flag(program: PathBuf, recorded: &str) {
+    let ((mut cluster, _), archive) = (single(program).await, Archive::new());
+    let old = fill(&archive, &cluster, "--retain 90d").await;
+    for record in archive.objects("record-").into_iter().filter(|_| recorded == "unknown") {
+        std::fs::remove_file(record).expect("the file exists");
+    }
+    cluster.kill_all();
+    cluster.start_all();
+    cluster.leader().await;
+    let mut archiver = archive.start(&endpoints(&cluster), FAST).await;
+    assert_eq!(archiver.logged("applying the retention").await["retain"], recorded);
+    archiver.stop().await;
+    assert!(old.iter().all(|file| file.exists()));
+
+    let mut archiver = archive.start(&endpoints(&cluster), SHORT).await;
+    until("a given retention applies", async || (!old.iter().any(|file| file.exists())).then_some(())).await;
+    archiver.stop().await;
+    archive.expect("", &cluster.client(), 3).await;
+}
+
+#[tokio::test]
+async fn only_a_given_flag_shortens_the_retention() {
+    tokio::join!(forgotten_flag(our_program(), "90d"), forgotten_flag(our_program(), "unknown"));
+}
+
+mod with_etcd {
+    use testkit::etcd_3_7;
+
+    #[tokio::test]
+    async fn histories_of_etcd_are_told_apart_by_their_hash() {
+        tokio::join!(super::twin(etcd_3_7("etcd")), super::forgotten_flag(etcd_3_7("etcd"), "90d"));
+    }
+}
+
+mod with_tools {
+    use super::*;
+    use testkit::clock;
+
+    #[tokio::test]
+    async fn a_clock_that_jumps_a_year_ahead_deletes_nothing() {
+        let ((cluster, client), archive) = (single(our_program()).await, Archive::new());
+        let (kept, file) = (fill(&archive, &cluster, "--retain 1h").await, archive.directory.join("clock"));
+        let mut archiver = archive.plan(&endpoints(&cluster), &format!("{FAST} --snapshot-interval 50ms"));
+        clock::attach(&mut archiver.process, &file);
+        let mut points = Vec::new();
+        // The second archiver starts during the jump.
+        for [at_start, later] in [[0, 365 * 86_400], [365 * 86_400, 0], [0, 0]] {
+            clock::set(&file, at_start).expect("the clock is set");
+            archiver.process.start();
+            archiver.stored(1).await;
+            clock::set(&file, later).expect("the clock is set");
+            points.push((put_in_snapshot(&client, &archiver, "v").await, moment().await));
+            let last = put_in_snapshot(&client, &archiver, "w").await;
+            archiver.stop().await;
+            archive.expect("", &client, last).await;
+        }
+        assert!(kept.iter().all(|file| file.exists()));
+        for (revision, time) in [&points[0], &points[2]] {
+            archive.expect(&format!("--time {time}"), &client, *revision).await;
+        }
+        archive.expect(&format!("--rev {}", points[1].0), &client, points[1].0).await;
+    }
+}
+
+mod privileged {
+    use super::*;
+    use testkit::small_disk::SmallDisk;
+
+    #[tokio::test]
+    async fn a_shorter_retention_frees_a_full_location() {
+        let ((cluster, client), mut archive) = (single(our_program()).await, Archive::new());
+        let disk = SmallDisk::mount(archive.location.as_ref(), "size=32m");
+        archive.prefix = disk.entry().join(" ");
+        let [mut first, mut second] = ["--interval 500ms --snapshot-interval 50ms", SHORT].map(|flags| {
+            let mut archiver = archive.plan(&endpoints(&cluster), flags);
+            disk.attach_to(&mut archiver.process);
+            archiver
+        });
+        put(&client, "large", noise(100_000)).await;
+        first.process.start();
+        first.stored(1).await;
+        for value in ["a", "b"] {
+            put_in_snapshot(&client, &first, value).await;
+        }
+        disk.fill();
+        let last = put(&client, "k", "last").await;
+        first.logged("the store has failed").await;
+        first.process.kill();
+        second.process.start();
+        second.stored(last).await;
+        second.process.kill();
+        archive.expect("", &client, last).await;
     }
 }

@@ -55,3 +55,19 @@ async fn changes_that_were_archived_late_cause_a_warning() {
     assert!(restored.report["warnings"].to_string().contains("late"), "{}", restored.report);
     archive.expect(&format!("--rev {after}"), &client, after).await;
 }
+
+#[tokio::test]
+async fn a_time_between_two_archivers_is_a_gap_only_if_something_was_written() {
+    let ((cluster, client), archive) = (single(our_program()).await, Archive::new());
+    let revision = put(&client, "k", "v").await;
+    let archive_once = async || {
+        archive.start(&endpoints(&cluster), FAST).await.stop().await;
+        moment().await
+    };
+    let (idle, busy) = (archive_once().await, archive_once().await);
+    put(&client, "k", "unseen").await;
+    archive_once().await;
+    archive.expect(&format!("--time {idle}"), &client, revision).await;
+    archive.refusal(&format!("--time {busy}"), &["gap"]).await;
+    assert_eq!(archive.list().await["gaps"].as_array().expect("a list").len(), 1);
+}

@@ -66,3 +66,19 @@ async fn a_stop_stores_changed_users() {
     assert!(restored.metadata.auth.user("new").is_none());
     assert!(restored.report["warnings"].to_string().contains("users and roles"), "{}", restored.report);
 }
+
+#[tokio::test]
+async fn a_write_never_returns_with_a_user_that_was_deleted_before_it_without_a_warning() {
+    let ((cluster, client), archive) = (single(our_program()).await, Archive::new());
+    client.user_add("gone", "password").await.expect("a user");
+    let mut archiver = archive.start(&endpoints(&cluster), "--interval 1s").await;
+    client.user_delete("gone").await.expect("a deletion");
+    let revision = put_stored(&client, &archiver, "k", "v").await;
+    archiver.process.kill();
+    let Restored { metadata, report, .. } = archive.expect("", &client, revision).await;
+    assert_eq!(
+        metadata.auth.user("gone").is_some(),
+        report["warnings"].to_string().contains("users and roles"),
+        "{report}"
+    );
+}

@@ -5,8 +5,8 @@ use serde_json::Value;
 use testkit::manual::{Page, Running, metrics_port};
 use testkit::{Cluster, http1, until};
 
-const DIRECTORY: &str = "/mnt/backup/etcd";
-const TIME: &str = "2026-12-28 14:05";
+pub const DIRECTORY: &str = "/mnt/backup/etcd";
+pub const TIME: &str = "2026-12-28 14:05";
 const RESTORABLE: &str = "quorate_archive_restorable_timestamp_seconds ";
 
 /// Starts a block whose last command is `archive run`. Dropping the result kills the archiver.
@@ -59,7 +59,18 @@ async fn time_of(cluster: &Cluster, page: &Page, revision: i64) -> String {
 
 #[tokio::test]
 async fn an_archive_is_checked_and_the_cluster_is_restored_to_a_time() {
-    let (mut cluster, page, _archiver) = start_single("guide-archive").await;
+    check_and_restore("guide-archive", true).await.expect("the token connects the two histories");
+}
+
+#[tokio::test]
+async fn after_a_restore_with_a_random_token_a_timeline_must_be_chosen() {
+    let refusal = check_and_restore("guide-token", false).await.expect_err("two histories");
+    assert!(refusal.contains("--timeline"), "{refusal}");
+}
+
+/// Returns the outcome of a further restore, of the newest state.
+async fn check_and_restore(title: &str, uses_printed_token: bool) -> Result<String, String> {
+    let (mut cluster, page, _archiver) = start_single(title).await;
     let client = cluster.client();
     let time = time_of(&cluster, &page, put(&client, "before").await).await;
     let last = put(&client, "after").await;
@@ -68,18 +79,15 @@ async fn an_archive_is_checked_and_the_cluster_is_restored_to_a_time() {
     let checked = run(&page, &page.commands("Check the archive")[0]).await;
     assert!(checked.contains(&format!("up to revision {last}")), "{checked}");
 
-    let write = page.commands("Restore the cluster to a time")[0].replace(TIME, &time);
+    let write = page.commands("Restore by hand")[0].replace(TIME, &time);
     let output = run(&page, &write).await;
-    let bump = output.split_whitespace().skip_while(|word| *word != "--bump-revision").nth(1).expect("a number");
-    let restore = page.commands("Restore a snapshot")[0].replace("1000000000", bump);
-    let restore = restore.replace(",m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380", "");
-    restore_all(&mut cluster, &page, &restore, last).await;
+    let token = output.split([' ', ',']).find(|word| word.starts_with("restored-from-")).expect("a token");
+    restore_all(&mut cluster, &page, uses_printed_token.then_some(token), last).await;
 
     // The archiver follows the new cluster, and the old one can still be restored.
     stored(&page, "archive", put(&cluster.client(), "later").await).await;
     assert_eq!(run(&page, &format!("rm backup.db\n{write}")).await.lines().next(), output.lines().next());
-    let refusal = page.try_run("etcdutl archive restore archive --output newest.db").await.expect_err("two histories");
-    assert!(refusal.contains("--timeline"), "{refusal}");
+    page.try_run("etcdutl archive restore archive --output newest.db").await
 }
 
 #[tokio::test]

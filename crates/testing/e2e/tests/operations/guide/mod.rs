@@ -21,6 +21,7 @@ mod with_tools {
     mod archive;
     mod backup;
     mod certificates;
+    mod drill;
 }
 
 use client::Client;
@@ -36,6 +37,12 @@ async fn put(client: &Client, key: &str) -> i64 {
 async fn has(client: &Client, key: &str) -> bool {
     let range = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
     !client.range(range).await.expect("a range").kvs.is_empty()
+}
+
+/// The revision at which a cluster begins if it is restored at the beginning of this second.
+fn clock_revision() -> i64 {
+    let now = std::time::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
+    (i64::try_from(now).expect("it fits") - 1_767_225_600) * 100_000
 }
 
 fn set(member: &mut Member, flag: &str, value: &str) {
@@ -59,25 +66,36 @@ fn configure(member: &mut Member, output: &str) {
 async fn a_backup_is_restored_on_all_machines() {
     let cluster = Cluster::start("guide-backup", 3, &[]).await;
     let page = Page::read(&cluster);
-    let blocks = ["Save a snapshot", "Restore a snapshot"].map(|section| page.commands(section));
-    back_up_and_restore(cluster, &page, &blocks.concat()).await;
+    back_up_and_restore(cluster, &page, &page.commands("Save a snapshot")[0]).await;
 }
 
-async fn back_up_and_restore(mut cluster: Cluster, page: &Page, blocks: &[String]) -> Cluster {
+async fn back_up_and_restore(mut cluster: Cluster, page: &Page, save: &str) -> Cluster {
     let client = cluster.client();
     put(&client, "before").await;
-    let [save, restore] = blocks else { panic!("two blocks of commands") };
     let output = page.run(save).await;
     assert!(output.contains("Snapshot saved at backup.db") && !output.contains("warn"), "{output}");
     let last = put(&client, "after").await;
-    restore_all(&mut cluster, page, restore, last).await;
+    restore_all(&mut cluster, page, None, last).await;
     cluster
 }
 
 /// Restores `backup.db`, which has the key `before` and lacks `after`. `last` is the last revision of the old cluster.
-async fn restore_all(cluster: &mut Cluster, page: &Page, restore: &str, last: i64) {
+/// `token` takes the place of the random one.
+async fn restore_all(cluster: &mut Cluster, page: &Page, token: Option<&str>, last: i64) {
     cluster.kill_all();
-    for (number, member) in cluster.members.iter().enumerate() {
+    let [_, compute, restore] = &page.commands("Restore by hand")[..] else { panic!("three blocks") };
+    let earliest = clock_revision();
+    let values = page.run(compute).await;
+    let token = token.or_else(|| values.lines().find_map(|line| line.strip_prefix("TOKEN="))).expect("a token");
+    assert!(!page.run(compute).await.contains(token), "each restore has its own token");
+    let mut restore = format!("{values}TOKEN={token}\n{restore}");
+    if cluster.members.len() == 1 {
+        restore = restore.replace(",m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380", "");
+    }
+    if cluster.members[0].tls.is_some() {
+        restore = restore.replace("http:", "https:");
+    }
+    for (number, member) in cluster.members.iter_mut().enumerate() {
         std::fs::remove_dir_all(&member.data).expect("the old data is removed");
         let own = format!("10.0.0.{}", number + 1);
         let restore = restore
@@ -85,12 +103,15 @@ async fn restore_all(cluster: &mut Cluster, page: &Page, restore: &str, last: i6
             .replacen("10.0.0.1", &own, 1)
             .replace("/var/lib/etcd", &member.data.display().to_string());
         page.run(&restore).await;
+        set(member, "--initial-cluster-token", token);
     }
     cluster.start_all();
     cluster.leader().await;
     let client = cluster.client();
     assert!(has(&client, "before").await && !has(&client, "after").await);
-    assert!(put(&client, "new").await > last + 1_000_000, "clients that have seen the old cluster see newer revisions");
+    let revision = put(&client, "new").await;
+    assert!((earliest..=clock_revision()).contains(&(revision - 1)), "the revision {revision} follows the clock");
+    assert!(revision > last + 1_000_000, "clients that have seen the old cluster see newer revisions");
     cluster.wait_until_consistent().await;
 }
 

@@ -17,18 +17,18 @@ fn archivers(setup: &Setup) -> Vec<Pid> {
     fs::read_dir("/proc").expect("a list of processes").flatten().filter_map(archiver).collect()
 }
 
-async fn start(title: &str, count: usize) -> Setup {
+pub(super) async fn start(title: &str, count: usize) -> Setup {
     let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], "--archive backup").await;
     (0..count).for_each(|number| setup.configure(number, "archive-args: [--interval, 50ms]\n"));
     setup.start_all().await;
-    until("the archive exists", async || setup.page.try_run("etcdutl archive list backup").await.ok()).await;
     setup
 }
 
 /// Writes a key, and waits until it is archived. Returns the only archiver.
-async fn expect_archived(setup: &Setup) -> Pid {
+pub(super) async fn expect_archived(setup: &Setup) -> Pid {
     let leader = setup.cluster.leader().await;
     let revision = setup.cluster.members[leader].client().kv().put("key", "value").await.expect("a put");
+    until("the archive exists", async || setup.page.try_run("etcdutl archive list backup").await.ok()).await;
     stored(&setup.page, "backup", revision).await;
     let [pid] = archivers(setup)[..] else { panic!("not one archiver: {:?}", archivers(setup)) };
     pid
@@ -62,7 +62,7 @@ async fn doctor_finds_members_that_would_archive_differently() {
 }
 
 mod timed {
-    use super::{archivers, expect_archived, start};
+    use super::{Setup, archivers, expect_archived, start};
     use std::time::{Duration, Instant};
     use testkit::{assert_in_time, until};
 
@@ -77,6 +77,17 @@ mod timed {
         setup.cluster.members[0].ended().await;
         assert_ne!(expect_archived(&setup).await, first);
         assert_in_time("the takeover", removed.elapsed(), Duration::from_secs(20));
+    }
+
+    #[tokio::test]
+    async fn a_member_that_can_write_takes_over_from_one_without_the_mount() {
+        let mut setup = Setup::plan("setup-unmounted", &["127.0.0.1"; 3], "--archive backup").await;
+        setup.page.run("sed -i '/^archive-location/s,backup,unmounted/backup,' hosts/m1/etcd.yaml").await;
+        setup.start_all().await;
+        expect_archived(&setup).await;
+        setup.refused("etcdctl doctor --production", "the archiver of m1 fails").await;
+        let metrics = setup.cluster.members[0].client().metrics().await.expect("metrics");
+        assert!(metrics.contains("quorate_archiver_failing 1"));
     }
 
     /// Each change takes up to 30 s.

@@ -6,6 +6,7 @@ mod clients;
 mod folders;
 mod init;
 mod members;
+mod restores;
 mod with_etcd;
 mod with_tools;
 

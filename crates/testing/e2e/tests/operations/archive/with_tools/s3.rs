@@ -26,7 +26,7 @@ impl Bucket {
         testkit::tier::require("with_tools");
         let program = project_root().join(".cache/minio/bin/minio");
         assert!(program.is_file(), "{} is missing: `cargo x check --only with-tools` installs it", program.display());
-        let (mut archive, ports) = (Archive::new(), Ports::reserve());
+        let (archive, ports) = (Archive::in_bucket(&format!("s3://{BUCKET}/some/prefix")), Ports::reserve());
         let mut server = Member::new("minio", program, &archive.directory, ports.port(0), 0);
         std::fs::create_dir_all(server.data.join(BUCKET)).expect("a directory");
         server.working_directory = Some(archive.directory.to_owned());
@@ -48,7 +48,6 @@ impl Bucket {
         server.start();
         until("MinIO has started", async || server.output().contains("API: ").then_some(())).await;
 
-        archive.location = format!("s3://{BUCKET}/some/prefix");
         let endpoint = format!("{}://{}", if is_secure { "https" } else { "http" }, server.endpoint());
         let mut bucket = Bucket { server, archive, ports };
         for (name, value) in [("ENDPOINT_URL", &*endpoint), ("ACCESS_KEY_ID", USER), ("SECRET_ACCESS_KEY", SECRET)] {
@@ -156,5 +155,24 @@ async fn https_works_and_wrong_settings_are_explained() {
             assert!(ran.expect(code, &[]).stderr.to_lowercase().contains(cause), "{ran:?}");
             assert!(!ran.stderr.contains(SECRET) && !ran.stderr.contains("wrong-secret"), "{ran:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn https_goes_through_a_proxy_unless_the_host_is_excluded() {
+    let ((cluster, client), mut bucket) = (single(our_program()).await, Bucket::start(true).await);
+    let port = bucket.ports.port(1);
+    super::tunnel::start(port, bucket.server.client_port).await;
+    bucket.set("CA_BUNDLE", "bundle.pem");
+    let archive = &mut bucket.archive;
+    archive.set(&["HTTPS_PROXY"], &format!("http://user:right%40password@127.0.0.1:{port}"));
+    archive.round_trip(&cluster, &client).await;
+
+    archive.set(&["HTTPS_PROXY"], &format!("http://user:wrong-password@127.0.0.1:{port}"));
+    let ran = archive.shell("NO_PROXY=other.invalid etcdutl archive list $ARCHIVE").await;
+    ran.expect(1, &["407 Proxy Authentication Required", "HTTPS_PROXY"]);
+    assert!(!format!("{ran:?}").contains("wrong-password"), "{ran:?}");
+    for excluded in ["NO_PROXY=other.invalid,127.0.0.1", "no_proxy=127.0.0.0/8", "NO_PROXY='*'"] {
+        archive.shell(&format!("{excluded} etcdutl archive list $ARCHIVE")).await.expect(0, &[]);
     }
 }

@@ -1,0 +1,158 @@
+//! Deletes expired objects. `etcdutl archive prune` also deletes the histories that no archiver continues.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::catalog::{Catalog, Timeline};
+use crate::location::Indexes;
+use crate::name::ROOT;
+use crate::retention::{Expired, Expiry, retention};
+use crate::{Error, Location, Retain, Time};
+
+/// The most objects of one request, as in S3.
+const BATCH: usize = 1000;
+/// An older archiver leaves no record. Its timeline may still grow unless it has been silent for this long.
+const UNRECORDED_SILENCE: Duration = Duration::from_secs(10 * 60);
+
+/// A history, and what a prune removes of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct History {
+    /// The id of its cluster.
+    pub cluster: u64,
+    /// The id of its last timeline.
+    pub timeline: String,
+    /// Its last revision.
+    pub revision: i64,
+    /// When it was last written.
+    pub end: Time,
+    /// The retention that applies.
+    pub retain: Retain,
+    /// Whether all of it is removed, with its newest state.
+    pub is_abandoned: bool,
+    /// The size of the objects that are removed.
+    pub bytes: u64,
+}
+
+/// What `etcdutl archive prune` would remove. Unlike the archiver, it trusts the clock, because a person confirms it.
+pub struct Plan {
+    /// The chosen histories, oldest first.
+    pub histories: Vec<History>,
+    catalog: Catalog,
+    expiry: Expiry,
+}
+
+impl Plan {
+    /// Plans for the histories whose last timeline or cluster has an id that begins with `id`, or else for all.
+    /// `retain` takes the place of their recorded retention.
+    pub async fn new(location: &Location, id: Option<&str>, retain: Option<Retain>) -> Result<Plan, Error> {
+        let mut catalog = Catalog::list(location, ROOT, Indexes::Ignored, &|_| true).await?;
+        catalog.read_records(location).await?;
+        if catalog.timelines.is_empty() {
+            return Err(Error::Unavailable(format!(
+                "{location} has no archive: give the location of `etcdctl archive run`"
+            )));
+        }
+        Plan::of(catalog, id, retain, Time::now())
+    }
+
+    pub(crate) fn of(mut catalog: Catalog, id: Option<&str>, retain: Option<Retain>, now: Time) -> Result<Plan, Error> {
+        let named = id.map(|id| catalog.named(id)).transpose()?;
+        let heads = catalog.heads().into_iter().map(|head| head.id.clone());
+        let chosen: Vec<_> = heads.filter(|id| named.as_ref().is_none_or(|named| named.contains(id))).collect();
+        // Clusters can have equal ids. One period must not replace those of several owners.
+        let recorded = chosen.iter().filter_map(|id| catalog.timelines[id].record.as_ref());
+        let periods: BTreeSet<u64> = recorded.map(|record| record.period).filter(|period| *period > 0).collect();
+        if chosen.is_empty() || (retain.is_some() && chosen.len() > 1 && (id.is_none() || periods.len() > 1)) {
+            return Err(Error::Argument(
+                "give --timeline with the last timeline of one history. Without --timeline and --retain, this command \
+                 lists the histories"
+                    .to_owned(),
+            ));
+        }
+        for timeline in catalog.timelines.values_mut().filter(|it| chosen.contains(&it.id)) {
+            retain.into_iter().for_each(|retain| timeline.record.get_or_insert_default().set_retain(retain));
+        }
+        let (all, age) = (catalog.heads(), |_: &Timeline, time| now.since(time));
+        let applied = |head: &Timeline| retain.unwrap_or_else(|| retention(&catalog, &all, head, &age));
+        // After the loss of a site, its last history looks abandoned too. A wrong clock or an empty cluster can make
+        // another one look more recent, so the highest revision also stays, unless its timeline is named.
+        let restorable = || catalog.spans().map(|span| span.timeline);
+        let newest = restorable().map(Timeline::active).filter(|time| *time <= now).max().unwrap_or_default();
+        let highest = restorable()
+            .max_by_key(|it| (it.last_revision(), it.active()))
+            .filter(|_| id.is_none() || chosen.len() > 1);
+        let members = |head: &Timeline| catalog.timelines.values().filter(|it| head.includes(it)).collect::<Vec<_>>();
+        let is_abandoned = |head: &Timeline| {
+            let silence = now.since(head.active());
+            let may_grow = head.may_grow(silence) || (head.records.is_empty() && silence < UNRECORDED_SILENCE);
+            let is_expired = applied(head).period().is_some_and(|period| silence >= period) && !may_grow;
+            let is_last = members(head).iter().any(|it| (newest..=now).contains(&it.active()));
+            chosen.contains(&head.id) && is_expired && !is_last && !highest.is_some_and(|it| head.includes(it))
+        };
+        let (mut expiry, mut heads) = (Expiry::new(&catalog, &age), all.clone());
+        let kept: Vec<&Timeline> = heads.iter().copied().filter(|head| !is_abandoned(head)).collect();
+        heads.retain(|head| chosen.contains(&head.id));
+        for timeline in catalog.timelines.values() {
+            if !heads.iter().any(|head| head.includes(timeline)) {
+                expiry.0.remove(&timeline.id);
+            } else if !kept.iter().any(|head| head.includes(timeline)) {
+                expiry.0.insert(timeline.id.clone(), Expired::All);
+            }
+        }
+        heads.sort_by_key(|head| head.active());
+        let history = |head: &Timeline| History {
+            cluster: head.id.cluster,
+            timeline: head.id.name.clone(),
+            revision: members(head).iter().map(|it| it.last_revision()).max().unwrap_or(0),
+            end: head.active(),
+            retain: applied(head),
+            is_abandoned: is_abandoned(head),
+            bytes: members(head)
+                .into_iter()
+                .flat_map(Timeline::objects)
+                .filter(|it| expiry.covers(&it.0))
+                .map(|it| it.1)
+                .sum(),
+        };
+        Ok(Plan { histories: heads.into_iter().map(history).collect(), catalog, expiry })
+    }
+
+    /// The number of objects that it removes.
+    pub fn objects(&self) -> u64 {
+        self.catalog.timelines.values().flat_map(Timeline::objects).filter(|it| self.expiry.covers(&it.0)).count()
+            as u64
+    }
+
+    /// Removes them, unless an archiver has begun since the plan, or has gone on with what is to be removed.
+    pub async fn apply(&self, location: &Location) -> Result<u64, Error> {
+        let has_changed = |now: &Timeline| {
+            let is_removed = self.expiry.0.get(&now.id) == Some(&Expired::All);
+            self.catalog.timelines.get(&now.id).is_none_or(|then| is_removed && now.active() > then.active())
+        };
+        if Catalog::list(location, ROOT, Indexes::Used, &|_| true).await?.timelines.values().any(has_changed) {
+            return Err(Error::Unavailable(
+                "the archive has changed, so nothing was removed: run the command again".to_owned(),
+            ));
+        }
+        delete(location, &self.catalog, &self.expiry).await
+    }
+}
+
+/// Deletes the expired objects of a catalog, and returns their number.
+pub(crate) async fn delete(location: &Location, catalog: &Catalog, expiry: &Expiry) -> Result<u64, Error> {
+    let mut deleted = 0;
+    for timeline in catalog.timelines.values() {
+        let mut names = timeline.objects().map(|(name, _)| name).filter(|name| expiry.covers(name)).peekable();
+        // A store deletes the objects of a request in any order, so each has only one kind.
+        while let Some(kind) = names.peek().map(|name| std::mem::discriminant(&name.label)) {
+            let same = std::iter::from_fn(|| names.next_if(|name| std::mem::discriminant(&name.label) == kind));
+            let batch: Vec<_> = same.take(BATCH).collect();
+            location.delete(&batch).await?;
+            deleted += batch.len() as u64;
+        }
+        if expiry.0.get(&timeline.id) == Some(&Expired::All) {
+            location.remove_directory(&timeline.id).await;
+        }
+    }
+    Ok(deleted)
+}

@@ -1,0 +1,247 @@
+//! Archivers with their own clocks at one location, which is a catalog in memory.
+
+use fastrand::Rng;
+use store::Lineage;
+
+use super::*;
+use crate::examples::HOUR;
+use crate::name::{Chunk, Part};
+use crate::prune::Plan;
+
+const YEAR: i64 = 365 * 24 * HOUR;
+
+fn hours(count: u64) -> Option<Retain> {
+    Some(Retain::For(Duration::from_secs(count * 3600)))
+}
+
+/// All clusters have the id 1. Each has one revision for each hour since the beginning.
+#[derive(Default)]
+struct Site {
+    catalog: Catalog,
+    hour: i64,
+    /// The cluster of each timeline.
+    owners: BTreeMap<TimelineId, u64>,
+    /// Without a lineage, nothing can be proven.
+    is_etcd: bool,
+    is_full: bool,
+    /// The earlier archivers had another place, or still run.
+    is_elsewhere: bool,
+}
+
+struct Archiver {
+    id: TimelineId,
+    cluster: u64,
+    given: Option<Retain>,
+    /// The error of its clock.
+    offset: i64,
+    record: Record,
+    chunks: i64,
+}
+
+impl Site {
+    fn start(&mut self, cluster: u64, given: Option<Retain>, offset: i64) -> Archiver {
+        let id = TimelineId { cluster: 1, name: format!("{:020}-{}", self.time(offset).0, self.owners.len()) };
+        self.owners.insert(id.clone(), cluster);
+        let lineage = self.lineage(cluster).map(|it| it.to_string()).unwrap_or_default();
+        let record = Record { heartbeat: HOUR as u64, lineage, ..Record::default() };
+        let mut archiver = Archiver { id, cluster, given, offset, record, chunks: 0 };
+        self.review(&mut archiver);
+        archiver
+    }
+
+    fn time(&self, offset: i64) -> Time {
+        Time(50 * YEAR + self.hour * HOUR + offset)
+    }
+
+    fn lineage(&self, cluster: u64) -> Option<Lineage> {
+        let text = format!("{:x}.2.{:x},1.{cluster},5.2.1.{cluster}", self.hour + 5, self.hour + 1);
+        (!self.is_etcd).then(|| text.parse().unwrap())
+    }
+
+    /// Each archiver stores a chunk every hour, and a snapshot every fourth.
+    fn run(&mut self, hours: i64, archivers: &mut [&mut Archiver]) {
+        for _ in 0..hours {
+            self.hour += 1;
+            for archiver in archivers.iter_mut() {
+                let (sequence, time, revision) = (archiver.chunks, self.time(archiver.offset), self.hour);
+                let chunk = Label::Chunk(Chunk { sequence, revision, arrived: time, confirmed: time });
+                let manifest = Label::Manifest(Manifest { sequence, time, oldest: revision, revision, parts: 1 });
+                let labels = [chunk, Label::Part(Part { sequence, time, index: 0 }), manifest];
+                for label in labels.into_iter().take(if sequence % 4 == 0 { 3 } else { 1 }) {
+                    self.catalog.add(Name::of(&archiver.id, label, false, b""), 1);
+                }
+                archiver.chunks += 1;
+                self.review(archiver);
+            }
+        }
+    }
+
+    fn review(&mut self, archiver: &mut Archiver) {
+        let (lineage, now) = (self.lineage(archiver.cluster), self.time(archiver.offset));
+        let has_writes = &|timeline: &Timeline| timeline.leads_to(lineage.as_ref());
+        let observer = Observer {
+            id: &archiver.id,
+            now,
+            given: archiver.given,
+            has_writes,
+            is_restart: &|_| !self.is_elsewhere,
+            is_full: self.is_full,
+        };
+        let expiry = observer.review(&mut self.catalog, &mut archiver.record);
+        self.catalog.timelines.retain(|id, _| expiry.0.get(id) != Some(&Expired::All));
+        let names = self.catalog.timelines.values().flat_map(Timeline::objects).map(|(name, _)| name);
+        for name in names.filter(|name| expiry.covers(name)).collect::<Vec<_>>() {
+            self.catalog.remove(&name);
+        }
+        assert_eq!(self.catalog.problems(), [""; 0]);
+    }
+
+    fn stop(&mut self, archiver: Archiver) {
+        self.catalog.assume(&archiver.id, self.time(archiver.offset), &Record { heartbeat: 0, ..archiver.record });
+    }
+
+    /// Runs one archiver for some hours, and stops it.
+    fn session(&mut self, cluster: u64, given: Option<Retain>, offset: i64, hours: i64) {
+        let mut archiver = self.start(cluster, given, offset);
+        self.run(hours, &mut [&mut archiver]);
+        self.stop(archiver);
+    }
+
+    fn spans(&self, cluster: u64) -> impl Iterator<Item = Span<'_>> {
+        self.catalog.spans().filter(move |span| self.owners[&span.timeline.id] == cluster)
+    }
+
+    /// The first hour that can be restored.
+    fn oldest(&self, cluster: u64) -> i64 {
+        self.spans(cluster).map(|span| span.snapshot().revision).min().unwrap()
+    }
+}
+
+#[test]
+fn no_state_is_removed_that_its_owner_keeps() {
+    for seed in 0..60 {
+        let (mut random, mut site) = (Rng::with_seed(seed), Site { is_etcd: seed % 4 == 0, ..Site::default() });
+        // For each cluster its archiver, the last flag that was given, and the hours that this flag covers.
+        let mut clusters = [1, 2].map(|id| (id, None::<Archiver>, Retain::DEFAULT, Vec::<i64>::new()));
+        for _ in 0..80 {
+            let (id, archiver, wanted, _) = &mut clusters[random.usize(..2)];
+            match (archiver.take(), random.u8(..8)) {
+                (Some(stopped), 0 | 1) => site.stop(stopped),
+                (Some(_killed), 2) => {}
+                (Some(running), _) => *archiver = Some(running),
+                (None, _) => {
+                    let given =
+                        random.choice([None, None, hours(2), hours(9), hours(30), Some(Retain::Forever)]).unwrap();
+                    *wanted = given.unwrap_or(*wanted);
+                    *archiver = Some(site.start(*id, given, random.choice([0, 0, 0, YEAR, -YEAR, 5 * HOUR]).unwrap()));
+                }
+            }
+            site.run(1, &mut clusters.iter_mut().filter_map(|it| it.1.as_mut()).collect::<Vec<_>>());
+            for (id, archiver, wanted, covered) in &mut clusters {
+                covered.extend(archiver.is_some().then_some(site.hour));
+                let (newest, period) =
+                    (covered.last().copied(), wanted.period().map_or(i64::MAX, |it| it.as_secs() as i64 / 3600));
+                covered.retain(|hour| site.hour - hour <= period || Some(*hour) == newest);
+                let spans: Vec<_> = site.spans(*id).collect();
+                let lost = covered.iter().find(|hour| !spans.iter().any(|span| span.reaches(**hour)));
+                assert_eq!(lost, None, "seed {seed}, cluster {id}, hour {}", site.hour);
+            }
+        }
+    }
+}
+
+#[test]
+fn ages_add_up_across_restarts_whatever_the_clocks_say() {
+    let mut site = Site::default();
+    for (number, offset) in [0, YEAR, 0, -YEAR, 0, 0, YEAR, 0].into_iter().enumerate() {
+        site.session(1, hours(10).filter(|_| number == 0), offset, 3);
+    }
+    assert_eq!((site.hour, site.oldest(1), site.catalog.heads().len()), (24, 13, 1));
+}
+
+#[test]
+fn the_state_before_a_long_outage_stays_for_a_whole_window() {
+    let mut site = Site::default();
+    site.session(1, hours(10), 0, 9);
+    site.run(100, &mut []);
+    site.session(1, None, 0, 10);
+    assert_eq!(site.oldest(1), 9);
+    site.session(1, None, 0, 1);
+    assert_eq!(site.oldest(1), 110);
+}
+
+#[test]
+fn an_incomplete_snapshot_replaces_no_complete_one() {
+    let mut site = Site::default();
+    site.session(1, hours(100), 0, 8);
+    site.catalog.timelines.values_mut().for_each(|timeline| timeline.manifests.truncate(1));
+    site.start(1, hours(1), 0);
+    assert_eq!(site.oldest(1), 1);
+}
+
+#[test]
+fn a_second_archiver_shortens_nothing_of_the_first() {
+    let mut site = Site::default();
+    let (mut long, mut short) = (site.start(1, Some(Retain::Forever), 0), site.start(1, hours(2), 0));
+    site.run(10, &mut [&mut long, &mut short]);
+    [long, short].into_iter().for_each(|archiver| site.stop(archiver));
+    [2, 3, 1].into_iter().for_each(|period| site.session(1, hours(period), 0, 10));
+    assert_eq!(site.oldest(1), 1);
+}
+
+#[test]
+fn a_full_location_is_freed_before_the_first_snapshot_but_keeps_the_newest_state() {
+    let mut site = Site::default();
+    let mut killed = site.start(1, Some(Retain::Forever), 0);
+    site.run(20, &mut [&mut killed]);
+    site.is_full = true;
+    let mut archiver = site.start(1, hours(5), 0);
+    assert_eq!(site.oldest(1), 13);
+    site.run(1000, &mut []);
+    site.review(&mut archiver);
+    assert_eq!(site.oldest(1), 17);
+}
+
+#[test]
+fn a_prune_removes_an_abandoned_history_but_never_the_most_recent() {
+    let mut site = Site::default();
+    for (cluster, given) in [(1, Some(Retain::Forever)), (2, hours(50)), (3, hours(50))] {
+        site.session(cluster, given, 0, 8);
+    }
+    let abandoned = |id, retain, offset| {
+        let plan = Plan::of(site.catalog.clone(), id, retain, site.time(offset)).ok()?;
+        Some(plan.histories.iter().map(|it| it.is_abandoned).collect::<Vec<_>>())
+    };
+    assert_eq!(abandoned(None, None, 0).unwrap(), [false; 3]);
+    assert_eq!(abandoned(None, None, YEAR).unwrap(), [false, true, false]);
+    assert_eq!(abandoned(None, hours(1), 0), None);
+    assert_eq!(abandoned(site.owners.keys().next().map(|id| &*id.name), hours(1), 0).unwrap(), [true]);
+}
+
+#[test]
+fn a_fork_continues_only_what_was_written_before_it() {
+    let [recorded, fork] =
+        ["9.2.3,1.7,5.2.1.7", "40.3.30,1.7,5.2.1.7,20.3.8.0,21.3.8.9"].map(|it| it.parse::<Lineage>().unwrap());
+    assert_eq!([8, 9].map(|revision| fork.continues(&recorded, revision)), [true, false]);
+}
+
+#[test]
+fn a_full_location_gives_no_right_to_the_timeline_of_another_archiver() {
+    let mut site = Site::default();
+    let mut stuck = site.start(1, Some(Retain::Forever), 0);
+    site.run(20, &mut [&mut stuck]);
+    (site.is_full, site.is_elsewhere) = (true, true);
+    site.session(1, hours(2), 0, 10);
+    assert_eq!(site.oldest(1), 1);
+}
+
+#[test]
+fn a_prune_is_misled_neither_by_a_wrong_date_nor_by_an_unproven_lengthening() {
+    for (given, offsets) in [(hours(2), [YEAR, 0]), (hours(2), [0, -YEAR]), (Some(Retain::Forever), [0, 0])] {
+        let mut site = Site { is_etcd: true, ..Site::default() };
+        site.session(1, hours(2), offsets[0], 4);
+        site.session(1, given, offsets[1], 4);
+        let plan = Plan::of(site.catalog.clone(), None, None, site.time(100 * HOUR)).unwrap();
+        assert_eq!(plan.histories.iter().map(|it| it.is_abandoned).collect::<Vec<_>>(), [false; 2], "{offsets:?}");
+    }
+}

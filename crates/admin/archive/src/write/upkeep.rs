@@ -1,0 +1,265 @@
+//! Keeps the record of a timeline, applies retention, writes indexes, and notices objects that someone else has deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use backoff::Backoff;
+use prost::Message;
+use quorate_client::Client;
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
+use tokio::time::timeout;
+use twox_hash::XxHash3_64;
+
+use super::context::{Context, Event, Followed, Position};
+use super::health::Source;
+use super::recording::HEARTBEAT_INTERVALS;
+use crate::catalog::{Catalog, Timeline};
+use crate::location::{Entry, Indexes};
+use crate::messages::{Header, KvHash};
+use crate::name::{BLOCK, Label, Name, TimelineId};
+use crate::record::Record;
+use crate::retention::Observer;
+use crate::{Error, Identities, Recipients, Retain, Time, prune};
+
+/// The longest time between passes.
+const PERIOD_MAX: Duration = Duration::from_secs(60 * 60);
+/// How long the last record may take. Without it, the next archiver only waits longer before it deletes.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The marks of a lineage that a record has. It is compared with a whole one.
+const MARKS: usize = 32;
+/// The most timelines that are compared with the cluster by their hash. Each hash reads all of a member's data.
+const HASHES_MAX: usize = 4;
+/// The most chunks that are searched for such a hash.
+const HASH_CHUNKS_MAX: usize = 100;
+
+/// The upkeep of one timeline.
+pub struct Upkeep<'a> {
+    context: &'a Context,
+    record: Record,
+    stored: Option<Record>,
+    /// The time in the name of the last record.
+    written: Time,
+    /// For a timeline and its last revision, whether the cluster had the same hash.
+    compared: BTreeMap<(TimelineId, i64), bool>,
+    /// The number of histories that were reported.
+    reported: usize,
+    /// See [`Observer::leftovers`].
+    leftovers: usize,
+}
+
+impl Upkeep<'_> {
+    pub fn new<'a>(context: &'a Context, members: &[Client]) -> Upkeep<'a> {
+        let endpoints: BTreeSet<&String> = members.iter().flat_map(Client::endpoints).collect();
+        let host = XxHash3_64::oneshot(rustix::system::uname().nodename().to_bytes());
+        let place = endpoints.into_iter().fold(host, |hash, it| XxHash3_64::oneshot_with_seed(hash, it.as_bytes()));
+        let heartbeat = (context.settings.interval * HEARTBEAT_INTERVALS).as_millis() as u64;
+        let record = Record { heartbeat, place, pid: std::process::id(), ..Record::default() };
+        Upkeep { context, record, stored: None, written: Time(0), compared: BTreeMap::new(), reported: 0, leftovers: 0 }
+    }
+
+    /// Runs a pass at the beginning, after each snapshot or election, and periodically. Never returns.
+    pub async fn repeatedly<T>(&mut self) -> T {
+        let (context, mut pause, mut retry) = (self.context, PERIOD_MAX, Duration::ZERO);
+        loop {
+            let is_periodic = timeout(pause, context.upkeep.notified()).await.is_err();
+            let Some(followed) = context.position().followed.clone() else { continue };
+            let result = self.pass(&followed, is_periodic).await;
+            context.may_upload.send_replace(true);
+            let min = context.settings.interval;
+            let max = self.record.retain().period().map_or(PERIOD_MAX, |retain| PERIOD_MAX.min(retain / 4)).max(min);
+            let is_done = result.is_ok() && self.stored.as_ref() == Some(&self.record);
+            retry = if is_done { Duration::ZERO } else { Backoff { min, max }.after(retry) };
+            pause = if is_done { max } else { retry };
+            match result.err().map(|error| error.to_string()).or_else(|| self.growth()) {
+                None => context.recover(Source::Retention),
+                Some(error) => {
+                    context.fail(Source::Retention, &error);
+                    context.report(Event::RetentionFailed { error });
+                }
+            }
+        }
+    }
+
+    /// Why the archive keeps growing, although nothing fails.
+    fn growth(&self) -> Option<String> {
+        match (self.record.retain(), self.leftovers) {
+            (Retain::Unknown, _) => {
+                Some("the archive has no recorded retention: give --retain once, such as --retain=7d".to_owned())
+            }
+            (_, 0) => None,
+            (_, count) => Some(format!(
+                "expired histories remain ({count}), because they may be of another cluster: run `etcdutl archive prune`"
+            )),
+        }
+    }
+
+    /// Records that the timeline has ended.
+    pub async fn close(mut self) {
+        let Some(followed) = self.context.position().followed.clone().filter(|_| self.record.since > 0) else { return };
+        self.describe(&followed);
+        self.record.heartbeat = 0;
+        drop(timeout(CLOSE_TIMEOUT, self.store(&followed.timeline)).await);
+    }
+
+    async fn pass(&mut self, followed: &Followed, is_periodic: bool) -> Result<(), Error> {
+        let (context, id, position) = (self.context, &followed.timeline, self.context.position().clone());
+        let mut catalog = outline(context, id, &position).await?;
+        let own = catalog.timelines.get(id).into_iter().flat_map(Timeline::objects).map(|(name, _)| name);
+        let records: Vec<Name> = own.filter(|name| matches!(name.label, Label::Record(_))).collect();
+        self.stored.take_if(|_| records.is_empty());
+        self.describe(followed);
+        self.compare_hashes(&catalog, followed).await?;
+
+        let has_writes = |it: &Timeline| {
+            it.leads_to(followed.lineage.as_ref())
+                || self.compared.get(&(it.id.clone(), it.last_revision())) == Some(&true)
+        };
+        let (given, is_full, place) = (context.settings.retain, position.is_full, self.record.place);
+        let is_restart = |it: &Record| it.place == place && (it.heartbeat == 0 || !is_other_process(it.pid));
+        let observer =
+            Observer { id, now: context.now(), given, has_writes: &has_writes, is_restart: &is_restart, is_full };
+        let expiry = observer.review(&mut catalog, &mut self.record);
+        self.leftovers = observer.leftovers(&catalog, &self.record);
+        if context.position().retain.replace(self.record.retain()).is_none() {
+            context.report(Event::Retaining { retain: self.record.retain() });
+        }
+        let histories = catalog
+            .heads()
+            .into_iter()
+            .filter(|head| head.id != *id && (!has_writes(head) || head.retain() > self.record.retain()))
+            .count();
+        if histories > std::mem::replace(&mut self.reported, histories) {
+            context.report(Event::OtherHistories { histories });
+        }
+        // A full location accepts the record only after the deletions.
+        let stored = self.store(id).await;
+        context.may_upload.send_replace(true);
+        if let Some(manifest) = position.manifest.as_ref().filter(|it| !is_whole(&catalog, it, position.chunks)) {
+            // A listing may lag behind uploads. Each snapshot would then cause the next.
+            if is_periodic {
+                context.lose(manifest);
+            }
+            return stored;
+        }
+
+        if catalog.timelines.values().flat_map(Timeline::objects).any(|(name, _)| expiry.covers(&name)) {
+            let directory = TimelineId::parent(id.cluster);
+            let expired = Catalog::list(&context.location, &directory, Indexes::Used, &|it| expiry.covers(it)).await?;
+            context.report(Event::Expired { objects: prune::delete(&context.location, &expired, &expiry).await? });
+        }
+        // A reader may just have listed the record before the newest. An archive that is kept for ever needs no permission
+        // to delete, and these objects are small.
+        drop(context.location.delete(&records[..records.len().saturating_sub(2)]).await);
+        stored?;
+        for timeline in catalog.timelines.values() {
+            let is_kept = |name: &Name| matches!(name.label, Label::Manifest(_)) && !expiry.covers(name);
+            let kept: Vec<i64> =
+                timeline.objects().filter(|it| is_kept(&it.0)).filter_map(|it| it.0.label.sequence()).collect();
+            for block in kept.first().map_or(0, |first| first / BLOCK + 1)..kept.last().map_or(0, |last| last / BLOCK) {
+                if !timeline.indexes.iter().any(|index| index.label == block) {
+                    context.location.write_index(&timeline.id, block).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Puts the cluster's history into the record. Its position changes with each write, and is no reason for a new one.
+    fn describe(&mut self, followed: &Followed) {
+        self.record.restore_token.clone_from(&followed.restore_token);
+        if let Some(lineage) = followed.lineage.as_ref().map(|lineage| lineage.shortened(MARKS))
+            && !self.record.lineage.parse().is_ok_and(|recorded| lineage.has_marks_of(&recorded))
+        {
+            self.record.lineage = lineage.to_string();
+        }
+    }
+
+    async fn store(&mut self, id: &TimelineId) -> Result<(), Error> {
+        if self.stored.as_ref() != Some(&self.record) {
+            self.written = self.context.now().max(Time(self.written.0 + 1));
+            let (name, object) =
+                Recipients::default().seal(id, Label::Record(self.written), &self.record.encode_to_vec());
+            self.context.put(&name, object).await?;
+            self.stored = Some(self.record.clone());
+        }
+        Ok(())
+    }
+
+    /// etcd and older archives have no lineage. But an archiver that is stopped records the hash of all keys, and only a
+    /// cluster that has all its writes has the same. It can be compared until the next compaction.
+    async fn compare_hashes(&mut self, catalog: &Catalog, followed: &Followed) -> Result<(), Error> {
+        for head in catalog.heads().into_iter().rev().filter(|head| head.id != followed.timeline) {
+            let key = (head.id.clone(), head.last_revision());
+            let relation = head.lineage().zip(followed.lineage.as_ref()).map(|(one, two)| one.relation(two));
+            let is_readable = head.chunks.last().is_some_and(|chunk| !chunk.suffix.is_encrypted);
+            let is_open = relation.is_none_or(|it| it == store::Relation::Unknown) && !self.compared.contains_key(&key);
+            if is_readable && is_open && key.1 > 1 && self.compared.len() < HASHES_MAX {
+                self.compared.insert(key, has_same_hash(self.context, head, &followed.client).await?);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether another process has this id. In a container, each archiver gets the same.
+fn is_other_process(pid: u32) -> bool {
+    let other = i32::try_from(pid).ok().filter(|_| pid != std::process::id()).and_then(Pid::from_raw);
+    other.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
+}
+
+async fn has_same_hash(
+    Context { location, .. }: &Context,
+    timeline: &Timeline,
+    client: &Client,
+) -> Result<bool, Error> {
+    let revision = timeline.last_revision();
+    let is_last = |name: &Name| matches!(name.label, Label::Chunk(chunk) if chunk.revision == revision);
+    let last = Catalog::list(location, &timeline.id.to_string(), Indexes::Used, &is_last).await?;
+    let names: Vec<_> = last.timelines.values().flat_map(Timeline::objects).take(HASH_CHUNKS_MAX).collect();
+    for (name, _) in names {
+        let content = location.get(&name).await.and_then(|object| Identities::default().open(&name, &object));
+        let Ok(Ok(header)) = content.map(Header::decode) else { break };
+        if let Some(KvHash { compacted, hash, .. }) = header.hashes.into_iter().rfind(|it| it.revision == revision) {
+            return Ok(client
+                .hash_kv(revision)
+                .await
+                .is_ok_and(|it| (it.compact_revision, it.hash) == (compacted, hash)));
+        }
+    }
+    Ok(false)
+}
+
+/// Whether the catalog has a snapshot, and the chunks after it up to a number.
+fn is_whole(catalog: &Catalog, manifest: &Name, chunks: i64) -> bool {
+    let span = catalog
+        .spans()
+        .find(|it| it.timeline.id == manifest.timeline && Label::Manifest(it.snapshot()) == manifest.label);
+    span.is_some_and(|span| span.snapshot().sequence + span.chunks.len() as i64 >= chunks)
+}
+
+/// The objects of a cluster. To bound the memory, it has only the first and the last chunk of each timeline, and those
+/// of the archiver's newest state.
+async fn outline(context: &Context, own: &TimelineId, position: &Position) -> Result<Catalog, Error> {
+    let newest = position.manifest.as_ref().and_then(|manifest| manifest.label.sequence()).unwrap_or(0);
+    let (mut catalog, mut ends) = (Catalog::default(), BTreeMap::<TimelineId, [Name; 2]>::new());
+    let mut add = |entry| {
+        let Entry::Object(name, bytes) = entry else { return };
+        match name.label {
+            Label::Chunk(chunk) if name.timeline != *own || chunk.sequence < newest => {
+                let [first, last] = ends.entry(name.timeline.clone()).or_insert_with(|| [name.clone(), name.clone()]);
+                if name.label.sequence() < first.label.sequence() {
+                    *first = name;
+                } else if name.label.sequence() > last.label.sequence() {
+                    *last = name;
+                }
+            }
+            _ => catalog.add(name, bytes),
+        }
+    };
+    context.location.list(&TimelineId::parent(own.cluster), Indexes::Used, &mut add).await?;
+    ends.into_values().flatten().for_each(|name| catalog.add(name, 0));
+    catalog.sort();
+    catalog.read_records(&context.location).await?;
+    Ok(catalog)
+}

@@ -1,0 +1,261 @@
+//! The folders of a cluster that continues from a backup. The old folders are only read.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use serde_json::Value;
+
+use crate::admin::{Admin, LIFETIME_DEFAULT, ROOT_USER, endpoints, set_endpoints};
+use crate::error::{Error, Result, Warn, Warning};
+use crate::files::{self, PUBLIC};
+use crate::host::Host;
+use crate::update::{self, Folder};
+use crate::{settings, texts};
+
+/// The beginning of 2026, from which [`first_revision`] counts.
+const EPOCH: Duration = Duration::from_secs(1_767_225_600);
+/// No cluster keeps up more writes. At this rate, revisions have 14 digits for 30 years, which Lua still prints exactly.
+const REVISIONS_PER_MILLISECOND: i64 = 100;
+/// These would lead a restored member to other files, or undo the restore.
+const DROPPED: [&str; 3] = ["wal-dir", "force-new-cluster", "begin-anew"];
+
+/// The revision at which a restored cluster begins. `highest` is the highest one in the backup.
+///
+/// Clients have seen later revisions than the backup, and may have seen those of an earlier restore of which no trace is
+/// left. Only the time orders two such restores, so the revision follows the clock, faster than any cluster writes.
+pub fn first_revision(highest: i64, now: SystemTime) -> Result<i64> {
+    let time = now.duration_since(UNIX_EPOCH + EPOCH).map_err(|_| Error::Clock)?;
+    let revision = time.as_millis() as i64 * REVISIONS_PER_MILLISECOND;
+    Ok(if revision > highest { revision } else { highest.saturating_add(offline::BUMP_MARGIN as i64) })
+}
+
+/// What is restored.
+pub struct Backup<'a> {
+    /// The snapshot file.
+    pub snapshot: &'a Path,
+    /// What is added to its revision.
+    pub bump_revision: u64,
+    /// A cluster token that was never used. A forgotten member of an earlier cluster then has another cluster id.
+    pub token: String,
+    /// A new location for the archive, from [`archive_location`](crate::archive_location).
+    pub archive: Option<String>,
+    /// The flags of the archiver. Each is added unless an old folder has its own value.
+    pub archive_args: Vec<String>,
+}
+
+/// The members of the restored cluster, and the old folders from which they take their settings.
+pub struct Layout<'a> {
+    /// The members.
+    pub hosts: Vec<Host>,
+    admin: Option<&'a Admin>,
+    folders: Vec<Folder>,
+    output: &'a Path,
+}
+
+impl<'a> Layout<'a> {
+    /// Without `hosts`, the members are those of the old folders. Without `admin`, the cluster gets new authorities.
+    /// `output` must be new or empty.
+    pub fn new(admin: Option<&'a Admin>, hosts: &[String], output: &'a Path, warn: Warn<'_>) -> Result<Layout<'a>> {
+        files::check_unused(output)?;
+        let folders = admin.map(|admin| update::neighbours(admin, warn)).transpose()?.unwrap_or_default();
+        let hosts = match (admin, hosts) {
+            (Some(admin), []) => Host::parse_all(&former_hosts(admin, &folders)?)?,
+            (None, []) => {
+                return Err(Error::Argument(
+                    "give the old admin folder with --admin. If it is lost, give the members, such as m1=10.0.0.1 \
+                     m2=10.0.0.2 m3=10.0.0.3"
+                        .to_owned(),
+                ));
+            }
+            _ => Host::parse_all(hosts)?,
+        };
+        let layout = Layout { hosts, admin, folders, output };
+        for (path, text) in layout.hosts.iter().filter_map(|host| layout.former(host)) {
+            if settings::get(&text, "data-dir") != Some("data") || settings::get(&text, "wal-dir").is_some() {
+                warn(Warning::DataMoved(path.to_owned()));
+            }
+            let others = fs::read_dir(path)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .filter(|it| it.file_type().is_ok_and(|it| !it.is_file()));
+            let is_written = |path: &PathBuf| ["authority", "data", "tls"].iter().any(|name| path.ends_with(name));
+            others.map(|it| it.path()).filter(|it| !is_written(it)).map(Warning::NotCopied).for_each(warn);
+        }
+        Ok(layout)
+    }
+
+    /// The old folder of a member, and its `etcd.yaml`.
+    fn former(&self, host: &Host) -> Option<(&Path, String)> {
+        configurations(&self.folders).find(|(_, text)| settings::get(text, "name") == Some(&host.name))
+    }
+
+    /// Where the members will archive, unless that is changed.
+    pub fn archive(&self) -> Option<String> {
+        let text = self.former(&self.hosts[0]).map(|(_, text)| text).or_else(|| self.admin?.common().ok())?;
+        settings::get(&text, "archive-location").map(str::to_owned)
+    }
+
+    /// Writes all folders, and returns those of the members. If that fails, none is left.
+    pub fn write(&self, backup: &Backup<'_>) -> Result<Vec<PathBuf>> {
+        files::create_folder(self.output, || {
+            let admin = self.write_clients(backup)?;
+            let common = admin.common()?;
+            let texts: Vec<String> = self.hosts.iter().map(|host| self.configuration(host, &common)).collect();
+            let entries = self
+                .hosts
+                .iter()
+                .zip(&texts)
+                .flat_map(|(host, text)| peer_urls(text).split(',').map(|url| format!("{}={url}", host.name)));
+            let initial_cluster = entries.collect::<Vec<_>>().join(",");
+            let write = |(host, text): (&Host, &String)| {
+                let folder = self.output.join(&host.name);
+                files::create_directory(&folder)?;
+                offline::restore(&offline::Restore {
+                    snapshot: backup.snapshot.to_owned(),
+                    data_dir: folder.join("data"),
+                    wal_dir: None,
+                    name: host.name.clone(),
+                    initial_cluster: initial_cluster.clone(),
+                    initial_cluster_token: backup.token.clone(),
+                    initial_advertise_peer_urls: peer_urls(text).to_owned(),
+                    skip_hash_check: false,
+                    bump_revision: backup.bump_revision,
+                    lock_timeout: None,
+                })?;
+                // With the state `existing`, a folder that has lost its data cannot begin an empty cluster.
+                admin.write_member(&folder, host, &texts::joining(&restored(text, backup), &initial_cluster))?;
+                if let Some((old, _)) = self.former(host) {
+                    copy_files(old, &folder, &|name| name != "etcd.yaml" && !name.contains(".log"))?;
+                }
+                Ok(folder)
+            };
+            self.hosts.iter().zip(&texts).map(write).collect()
+        })
+    }
+
+    /// Writes the admin folder, and those of the applications.
+    fn write_clients(&self, backup: &Backup<'_>) -> Result<Admin> {
+        let (path, urls) = (self.output.join("admin"), self.hosts.iter().map(Host::client_url).collect::<Vec<_>>());
+        let Some(old) = self.admin else {
+            let common = texts::common(&backup.token, LIFETIME_DEFAULT, backup.archive.as_deref());
+            return Admin::create(path, &restored(&common, backup), &urls);
+        };
+        let previous = fs::read_dir(old.path.join("previous")).into_iter().flatten().flatten();
+        let authorities =
+            previous.map(|it| Path::new("previous").join(it.file_name()).join("authority")).chain(["authority".into()]);
+        for directory in authorities.filter(|it| old.path.join(it).is_dir()) {
+            copy_files(&old.path.join(&directory), &path.join(&directory), &|_| true)?;
+        }
+        files::write(&path.join("common.yaml"), &restored(&old.common()?, backup), PUBLIC)?;
+        let admin = Admin::open(&path)?;
+        admin.write_client(&admin.path, ROOT_USER, &urls, None)?;
+        for Folder { path, .. } in self.folders.iter().filter(|it| it.user.is_some() && it.path != old.path) {
+            let folder = self.output.join(path.file_name().unwrap_or_default());
+            if folder.exists() || self.hosts.iter().any(|host| folder.ends_with(&host.name)) {
+                return Err(Error::Argument(format!("{} is the folder of an application; rename it", path.display())));
+            }
+            copy_files(path, &folder, &|_| true)?;
+            // Other URLs are those of a tunnel or a load balancer.
+            if endpoints(path)?.iter().any(|url| endpoints(&old.path).is_ok_and(|former| former.contains(url))) {
+                set_endpoints(&folder, &urls)?;
+            }
+        }
+        Ok(admin)
+    }
+
+    /// The `etcd.yaml` of a member at its new address. The operator's changes to the old one are kept.
+    fn configuration(&self, host: &Host, common: &str) -> String {
+        let new = texts::configuration(host, "", "existing", common);
+        let Some((_, old)) = self.former(host) else { return new };
+        if client_urls(&old).any(|url| url == host.client_url()) {
+            return old;
+        }
+        let address = client_urls(&old)
+            .next()
+            .and_then(|url| Some(url.strip_prefix("https:")?.rsplit_once(':')?.0))
+            .unwrap_or("//?");
+        let moved = |url: &str| url.replace(&format!("{address}:"), &format!("//{}:", host.listening().address));
+        let text = settings::set(
+            &old,
+            "listen-metrics-urls",
+            settings::get(&old, "listen-metrics-urls").map(moved).as_deref(),
+        );
+        let names = ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"];
+        names.into_iter().fold(text, |text, name| settings::set(&text, name, settings::get(&new, name)))
+    }
+}
+
+/// The settings that a restore changes for all members.
+fn restored(text: &str, backup: &Backup<'_>) -> String {
+    let archive = backup.archive.as_deref().map(|location| Value::from(location).to_string());
+    let changes = [("initial-cluster-token", Some(&*backup.token)), ("data-dir", Some("data"))].into_iter();
+    let changes = changes
+        .chain(DROPPED.map(|name| (name, None)))
+        .chain(archive.as_deref().map(|it| ("archive-location", Some(it))));
+    let text = changes.fold(text.to_owned(), |text, (name, value)| settings::set(&text, name, value));
+    // The old archiver may have run elsewhere, or on a recorded retention. Its successor must not keep less, or in plain text.
+    let is_given = |flag: &str| text.lines().any(|line| line.split('#').next().is_some_and(|it| it.contains(flag)));
+    let missing = backup.archive_args.iter().filter(|it| !it.split('=').next().is_some_and(is_given));
+    let missing = missing.filter(|_| settings::get(&text, "archive-location").is_some());
+    missing.fold(text.clone(), |text, flag| settings::prepend(&text, "archive-args", flag))
+}
+
+/// The members as `NAME=HOST:PORT`. The endpoints of `admin` decide, because the folder of a removed member may remain.
+fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
+    let host = |url: &String| {
+        let text = configurations(folders).map(|(_, text)| text).find(|text| client_urls(text).any(|it| it == url));
+        let name = text.as_deref().and_then(|text| settings::get(text, "name"));
+        name.map(|name| format!("{name}={}", url.trim_start_matches("https://"))).ok_or_else(|| {
+            Error::Argument(format!(
+                "no folder beside {} is that of the member at {url}; give all members, such as m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3",
+                admin.path.display()
+            ))
+        })
+    };
+    endpoints(&admin.path)?.iter().map(host).collect()
+}
+
+fn configurations(folders: &[Folder]) -> impl Iterator<Item = (&Path, String)> {
+    let members = folders.iter().filter(|folder| folder.user.is_none());
+    members.filter_map(|folder| Some((&*folder.path, files::read(&folder.path.join("etcd.yaml")).ok()?)))
+}
+
+fn peer_urls(text: &str) -> &str {
+    settings::get(text, "initial-advertise-peer-urls").unwrap_or_default()
+}
+
+fn client_urls(text: &str) -> impl Iterator<Item = &str> {
+    settings::get(text, "advertise-client-urls").unwrap_or_default().split(',')
+}
+
+/// Copies the wanted regular files of a directory. A link in an application's folder could point to any secret.
+fn copy_files(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Result<()> {
+    files::create_directory(to)?;
+    for entry in fs::read_dir(from).map_err(files::failed("read", from))?.flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_file()) && is_wanted(&entry.file_name().to_string_lossy()) {
+            let copy = to.join(entry.file_name());
+            fs::copy(entry.path(), &copy)
+                .and_then(|_| fs::File::open(&copy)?.sync_all())
+                .map_err(files::failed("write", &copy))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_restore_of_the_same_backup_is_above_all_writes_of_the_first() {
+        let now = UNIX_EPOCH + EPOCH + Duration::from_secs(365 * 86_400);
+        let first = first_revision(5, now).unwrap();
+        for highest in [5, first + 10] {
+            assert_eq!(first_revision(highest, now + Duration::from_secs(10)).unwrap(), first + 1_000_000);
+        }
+        assert_eq!(first_revision(first, now - Duration::from_secs(10)).unwrap(), first + 1_000_000_000);
+        assert!(first_revision(5, UNIX_EPOCH).is_err());
+    }
+}

@@ -1,0 +1,113 @@
+//! `etcdutl cluster restore`, and folders that would begin an empty cluster instead.
+
+use super::Setup;
+use super::archiver::{expect_archived, start};
+use testkit::{damage, until};
+
+/// Loses the hosts, restores with these arguments, and starts the result. Returns the output, the cluster id and the
+/// revision. The former folders are in `old`.
+async fn restore(setup: &mut Setup, arguments: &str) -> (String, u64, i64) {
+    setup.cluster.kill_all();
+    let lose = "rm -rf old hosts/*; mv cluster old";
+    let output = setup.page.run(&format!("{lose}; etcdutl cluster restore {arguments} --output cluster --yes")).await;
+    (0..setup.cluster.members.len()).for_each(|number| setup.install(number));
+    setup.start_all().await;
+    let header = setup.cluster.members[0].client().status().await.expect("a status").header.expect("a header");
+    (output, header.cluster_id, header.revision)
+}
+
+#[tokio::test]
+async fn an_archive_returns_with_the_old_folders_and_then_without_them() {
+    let mut setup = Setup::plan("restore-archive", &["127.0.0.1"], "--archive backup").await;
+    // Only the host has this line, so the retention must come from the archive.
+    setup.configure(0, "archive-args: [--retain=90d]\n");
+    setup.start_all().await;
+    setup
+        .admin("etcdutl cluster add-client app --prefix /app/; etcdctl put /app/k kept; etcdctl put /app/k undone")
+        .await;
+    expect_archived(&setup).await;
+    setup.refused("etcdutl cluster restore backup --output new", "This restores revision 4").await;
+    setup.admin("etcdutl cluster restore backup --output new --dry-run; test ! -e new").await;
+    setup.refused("etcdutl cluster restore backup --output cluster --yes", "not empty").await;
+
+    let (output, first_id, first) = restore(&mut setup, "backup --rev 2 --admin old/admin").await;
+    assert!(output.contains(&format!("continues at revision {first}.")) && first > 1_000_000_000, "{output}");
+    // The old certificate still works.
+    setup.try_as("../old/admin", "etcdctl put /app/k later").await.expect("a put");
+    expect_archived(&setup).await;
+    let history = setup.admin("etcdctl history /app/k --archive backup 2>/dev/null").await;
+    assert!(history.contains("kept") && history.contains("later") && !history.contains("undone"), "{history}");
+
+    let host = format!("m1=127.0.0.1:{}", setup.cluster.members[0].client_port);
+    let (_, id, revision) = restore(&mut setup, &format!("backup {host}")).await;
+    assert!(id != first_id && revision > first + 2);
+    setup.admin("etcdutl cluster add-client app --prefix /app/; grep -q retain=90d cluster/m1/etcd.yaml").await;
+    assert_eq!(setup.try_as("app", "etcdctl get /app/k").await.expect("a value"), "/app/k\nlater\n");
+}
+
+#[tokio::test]
+async fn a_snapshot_returns_twice_with_a_higher_revision_and_at_a_new_address() {
+    let mut setup = start("restore-snapshot", 1).await;
+    setup
+        .admin("etcdutl cluster add-client app --prefix /app/; etcdctl put /app/k v; etcdctl snapshot save s.db")
+        .await;
+    setup.admin("echo 'max-txn-ops: 77' >>cluster/m1/etcd.yaml; echo KEY=1 >>cluster/m1/etcd.default").await;
+    setup.refused("etcdutl cluster restore s.db --output new --time '1m ago'", "need an archive").await;
+    expect_archived(&setup).await;
+    let (_, first_id, _) = restore(&mut setup, "s.db --admin old/admin").await;
+    let seen = setup.cluster.members[0].client().kv().put("/app/k", "undone").await.expect("a put");
+
+    let port = setup.cluster.ports.port(4);
+    setup.cluster.members[0].client_port = port;
+    let (_, id, revision) = restore(&mut setup, &format!("s.db --admin old/admin m1=127.0.0.1:{port}")).await;
+    assert!(id != first_id && revision > seen);
+    expect_archived(&setup).await;
+    setup.admin("etcdctl history /app/k --archive backup").await;
+    assert_eq!(setup.try_as("app", "etcdctl get /app/k").await.expect("a value"), "/app/k\nv\n");
+    setup.admin("grep -q 'max-txn-ops: 77' cluster/m1/etcd.yaml; grep -q KEY=1 cluster/m1/etcd.default").await;
+}
+
+#[tokio::test]
+async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unknown() {
+    let mut setup = start("restore-refusal", 1).await;
+    expect_archived(&setup).await;
+    let wipe = |setup: &mut Setup| {
+        setup.cluster.kill_all();
+        damage::wipe(&setup.cluster.members[0].data);
+    };
+    wipe(&mut setup);
+    for advice in ["etcdutl cluster restore", "begin-anew"] {
+        setup.refused(&format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display()), advice).await;
+    }
+
+    testkit::archiver::toggle_outage(&setup.path("backup"));
+    setup.start_all().await;
+    assert!(setup.cluster.members[0].output().contains("cannot check whether the archive has data"));
+    let finds = async || {
+        setup
+            .try_as("admin", "etcdctl doctor --production")
+            .await
+            .err()
+            .filter(|it| it.contains("archiver of m1 fails"))
+    };
+    assert!(until("doctor reports the archiver", finds).await.contains("backup"));
+    wipe(&mut setup);
+    testkit::archiver::toggle_outage(&setup.path("backup"));
+    setup.configure(0, "begin-anew: true\n");
+    setup.start_all().await;
+    setup.refused("etcdctl doctor --production", "--begin-anew").await;
+}
+
+#[tokio::test]
+async fn an_initial_member_that_starts_late_or_has_lost_its_data_joins_despite_the_archive() {
+    let mut setup = Setup::plan("restore-join", &["127.0.0.1"; 3], "--archive backup").await;
+    setup.page.run("sed -i /^strict-first-start/d hosts/*/etcd.yaml").await;
+    setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
+    expect_archived(&setup).await;
+    for _ in 0..2 {
+        setup.cluster.members[2].start();
+        until("it has the key", async || setup.cluster.members[2].client().kv().get("key").await.ok()?).await;
+        setup.cluster.members[2].kill();
+        damage::wipe(&setup.cluster.members[2].data);
+    }
+}
