@@ -14,6 +14,7 @@
 mod catalog;
 mod codec;
 mod error;
+mod histories;
 mod location;
 mod messages;
 mod name;

@@ -19,20 +19,12 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt};
 
+pub use self::bucket::Credentials;
 use self::bucket::{Bucket, Service};
 pub(crate) use self::listing::{Entry, Indexes};
 use crate::name::{Name, ROOT, TimelineId};
 use crate::scratch::blocking;
 use crate::{Error, Report};
-
-/// Where the keys of a bucket may come from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Credentials {
-    /// Only from variables, and the files that they name.
-    Environment,
-    /// Also from the services of a cloud instance, a container or a web identity.
-    Cloud,
-}
 
 /// A directory or a prefix of a bucket.
 #[derive(Clone)]

@@ -75,19 +75,25 @@ impl Plan {
         let (all, age) = (catalog.heads(), |_: &Timeline, time| now.since(time));
         let applied = |head: &Timeline| retain.unwrap_or_else(|| retention(&catalog, &all, head, &age));
         // After the loss of a site, its last history looks abandoned too. A wrong clock or an empty cluster can make
-        // another one look more recent, so the highest revision also stays, unless its timeline is named.
+        // another one look more recent, so the highest revision of all, and of that one's cluster id, also stay unless
+        // they are named.
         let restorable = || catalog.spans().map(|span| span.timeline);
-        let newest = restorable().map(Timeline::active).filter(|time| *time <= now).max().unwrap_or_default();
-        let highest = restorable()
-            .max_by_key(|it| (it.last_revision(), it.active()))
-            .filter(|_| id.is_none() || chosen.len() > 1);
+        let recent = restorable().filter(|it| it.active() <= now).max_by_key(|it| it.active());
+        let (newest, rank) =
+            (recent.map(Timeline::active).unwrap_or_default(), |it: &&Timeline| (it.last_revision(), it.active()));
+        let twins = || restorable().filter(|it| recent.is_some_and(|recent| recent.id.cluster == it.id.cluster));
+        let highest = if id.is_none() || chosen.len() > 1 {
+            [restorable().max_by_key(rank), twins().max_by_key(rank)]
+        } else {
+            [None; 2]
+        };
         let members = |head: &Timeline| catalog.timelines.values().filter(|it| head.includes(it)).collect::<Vec<_>>();
         let is_abandoned = |head: &Timeline| {
             let silence = now.since(head.active());
             let may_grow = head.may_grow(silence) || (head.records.is_empty() && silence < UNRECORDED_SILENCE);
             let is_expired = applied(head).period().is_some_and(|period| silence >= period) && !may_grow;
             let is_last = members(head).iter().any(|it| (newest..=now).contains(&it.active()));
-            chosen.contains(&head.id) && is_expired && !is_last && !highest.is_some_and(|it| head.includes(it))
+            chosen.contains(&head.id) && is_expired && !is_last && !highest.iter().flatten().any(|it| head.includes(it))
         };
         let (mut expiry, mut heads) = (Expiry::new(&catalog, &age), all.clone());
         let kept: Vec<&Timeline> = heads.iter().copied().filter(|head| !is_abandoned(head)).collect();

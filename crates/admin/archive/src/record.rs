@@ -8,11 +8,6 @@ use std::fmt;
 use std::time::Duration;
 
 use prost::Message;
-use store::Lineage;
-
-use crate::catalog::{Catalog, Timeline};
-use crate::name::Label;
-use crate::{Error, Identities, Location};
 
 /// How far back all states stay restorable. Of two values, the greater one keeps more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +74,7 @@ pub struct Record {
 /// What an archiver has found out about another timeline.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Other {
-    /// Its [last activity](Timeline::active). The other fields hold only while it has no later one.
+    /// Its [last activity](crate::catalog::Timeline::active). The other fields hold only while it has no later one.
     #[prost(int64, tag = "1")]
     pub active: i64,
     /// Added to one of its times, this gives the latest time that this timeline's clock can have had then.
@@ -106,11 +101,6 @@ impl Record {
             Retain::Forever => u64::MAX,
         };
     }
-
-    /// What it says about a timeline with the same cluster id, unless that has grown since.
-    pub fn about(&self, timeline: &Timeline) -> Option<Other> {
-        self.others.get(&timeline.id.name).copied().filter(|other| other.active >= timeline.active().0)
-    }
 }
 
 /// The state with which a restored cluster has begun.
@@ -123,108 +113,33 @@ pub struct Parent {
     pub cluster: u64,
     /// The revision.
     pub revision: i64,
+    /// The first cluster of a series of restores. Those in between may be pruned.
+    pub founder: u64,
 }
 
 impl Parent {
     /// A cluster token that no other restore has.
     pub fn new_token(self) -> String {
-        format!("restored-from-{:x}-{}-{:016x}", self.cluster, self.revision, crate::name::random())
+        let founder = if self.founder == self.cluster { String::new() } else { format!("-{:x}", self.founder) };
+        format!("restored-from-{:x}-{}-{:016x}{founder}", self.cluster, self.revision, crate::name::random())
     }
 
-    fn of(token: &str) -> Option<Parent> {
-        let mut parts = token.strip_prefix("restored-from-")?.split('-');
-        let cluster = u64::from_str_radix(parts.next()?, 16).ok()?;
-        Some(Parent { cluster, revision: parts.next()?.parse().ok()? })
-    }
-}
-
-impl Timeline {
-    pub fn retain(&self) -> Retain {
-        self.record.as_ref().map_or(Retain::Unknown, Record::retain)
-    }
-
-    pub fn lineage(&self) -> Option<Lineage> {
-        self.record.as_ref()?.lineage.parse().ok()
-    }
-
-    /// Whether `other` is this timeline, or one that it continues.
-    pub fn includes(&self, other: &Timeline) -> bool {
-        let record = self.record.as_ref().filter(|_| self.id.cluster == other.id.cluster);
-        self.id == other.id || record.and_then(|record| record.about(other)).is_some_and(|it| it.is_continued)
-    }
-
-    /// Whether a cluster with this lineage provably has all writes of this timeline.
-    pub fn leads_to(&self, lineage: Option<&Lineage>) -> bool {
-        self.lineage().zip(lineage).is_some_and(|(own, later)| later.continues(&own, self.last_revision()))
-    }
-
-    /// Whether its cluster provably comes from another bootstrap or restore than one with this lineage.
-    pub fn has_other_origin(&self, lineage: Option<&Lineage>) -> bool {
-        self.lineage().zip(lineage).is_some_and(|(own, other)| own.has_other_origin(other))
-    }
-
-    /// Whether an archiver may still add to it, if it has not for this long.
-    pub fn may_grow(&self, silence: Duration) -> bool {
-        self.record.as_ref().is_some_and(|record| silence < Duration::from_millis(record.heartbeat.saturating_mul(2)))
+    pub(crate) fn of(token: &str) -> Option<Parent> {
+        let parts: Vec<&str> = token.strip_prefix("restored-from-")?.split('-').collect();
+        let id = |at: usize| u64::from_str_radix(parts.get(at)?, 16).ok();
+        Some(Parent { cluster: id(0)?, revision: parts.get(1)?.parse().ok()?, founder: id(3).or(id(0))? })
     }
 }
 
-impl Catalog {
-    /// Reads the newest record of each timeline that no other one continues. Returns why some cannot be read. Their
-    /// retention is then unknown.
-    pub async fn read_records(&mut self, location: &Location) -> Result<Vec<String>, Error> {
-        let (mut read, mut problems) = (Vec::<&Timeline>::new(), Vec::new());
-        for timeline in self.timelines.values_mut().rev() {
-            let Some(last) = timeline.records.last().filter(|_| !read.iter().any(|it| it.includes(timeline))) else {
-                continue;
-            };
-            let name = timeline.name(Label::Record(last.label), last.suffix);
-            timeline.record =
-                Some(match location.get(&name).await.and_then(|it| Identities::default().open(&name, &it)) {
-                    Ok(content) => Record::decode(content).unwrap_or_default(),
-                    Err(error @ (Error::Object { .. } | Error::Key(_))) => {
-                        problems.push(error.to_string());
-                        Record::default()
-                    }
-                    Err(error) => return Err(error),
-                });
-            read.push(timeline);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_is_new_and_names_its_origin() {
+        for parent in [0xab, 0xcd].map(|founder| Parent { cluster: 0xab, revision: 17, founder }) {
+            assert_eq!(Parent::of(&parent.new_token()), Some(parent));
+            assert_ne!(parent.new_token(), parent.new_token());
         }
-        Ok(problems)
-    }
-
-    /// The timelines that no other one continues. Each stands for a history.
-    pub fn heads(&self) -> Vec<&Timeline> {
-        let recorded: Vec<&Timeline> = self.timelines.values().filter(|it| it.record.is_some()).collect();
-        self.timelines
-            .values()
-            .filter(|it| !recorded.iter().any(|other| other.id != it.id && other.includes(it)))
-            .collect()
-    }
-
-    /// The lineage of a timeline, or else that of one which continues it.
-    pub fn lineage_of(&self, timeline: &Timeline) -> Option<Lineage> {
-        timeline
-            .lineage()
-            .or_else(|| self.timelines.values().rev().filter(|it| it.includes(timeline)).find_map(Timeline::lineage))
-    }
-
-    /// Whether two timelines provably have different histories.
-    pub fn are_apart(&self, one: &Timeline, other: &Timeline) -> bool {
-        let lineages =
-            self.lineage_of(one).zip(self.lineage_of(other)).filter(|_| !one.includes(other) && !other.includes(one));
-        one.id.cluster != other.id.cluster || lineages.is_some_and(|(one, other)| one.is_apart_from(&other))
-    }
-
-    /// The state from which a cluster was restored.
-    pub fn parent(&self, cluster: u64) -> Option<Parent> {
-        let own = self.timelines.values().filter(|it| it.id.cluster == cluster);
-        own.filter_map(|it| it.record.as_ref()).find_map(|record| Parent::of(&record.restore_token))
-    }
-
-    /// The first cluster of a series of restores.
-    pub fn founder(&self, cluster: u64) -> u64 {
-        let ancestors = std::iter::successors(Some(cluster), |cluster| Some(self.parent(*cluster)?.cluster));
-        ancestors.take(self.timelines.len() + 1).last().unwrap_or(cluster)
     }
 }

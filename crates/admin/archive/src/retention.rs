@@ -11,6 +11,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -45,13 +46,19 @@ impl Observer<'_> {
         }
         self.measure(catalog, record);
         for head in heads {
+            // A copy of the cluster has all writes too, and a member that takes over may have an outdated flag. Only the
+            // owner's own restart is an explicit change.
             let is_restart = head.record.as_ref().is_none_or(self.is_restart);
-            // A copy of the cluster also has all writes. But it has held an election, and is elsewhere.
-            let is_original = head.lineage().zip(own.lineage()).is_some_and(|(then, now)| then.term == now.term);
-            let is_owner = is_restart || (is_original && !head.may_grow(Duration::ZERO));
-            let is_shortened = self.given.is_some() && is_owner && head.active().0 <= record.since;
+            let is_own =
+                head.active().0 <= record.since || head.record.as_ref().is_some_and(|it| it.since == record.since);
+            let may_apply = match head.retain().cmp(&record.retain()) {
+                Ordering::Equal => true,
+                // A second archiver in this place must find its own timeline, or its next start would look like a change.
+                Ordering::Less => is_own || !is_restart,
+                Ordering::Greater => is_own && is_restart && self.given.is_some(),
+            };
             let has_ended = (self.is_full && is_restart) || !head.may_grow(self.age(record, head, head.active()));
-            if (head.retain() <= record.retain() || is_shortened) && has_ended && (self.has_writes)(head) {
+            if may_apply && has_ended && (self.has_writes)(head) {
                 for timeline in catalog.timelines.values().filter(|it| head.includes(it)) {
                     record.others.entry(timeline.id.name.clone()).and_modify(|it| it.is_continued = true);
                 }
@@ -161,8 +168,7 @@ impl Expiry {
             let is_old = |span: &Span<'_>| age(span.timeline, span.snapshot().time) >= period;
             let last = timeline.spans().next_back();
             let replaces = |span: Span<'_>| {
-                let rank =
-                    |it: Span<'_>| (it.snapshot().revision, std::cmp::Reverse(age(it.timeline, it.snapshot().time)));
+                let rank = |it: Span<'_>| (it.snapshot().revision, Reverse(age(it.timeline, it.snapshot().time)));
                 is_old(&span)
                     && span.snapshot().revision >= timeline.last_revision()
                     && Some(rank(span)) > last.map(rank)

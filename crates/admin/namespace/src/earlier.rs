@@ -13,9 +13,9 @@ use proto::mvccpb::KeyValue;
 
 use crate::error::Result;
 use crate::layout::{ENDPOINTS, Layout, NAMESPACES};
-use crate::plan::{has_finished, is_transient, selecting_services};
 use crate::revision::Revisions;
 use crate::stored::{Stored, is_terminating, json_of};
+use crate::transient::{has_finished, is_transient, selecting_services};
 
 /// How far back the search goes. Only an archive has times; compaction keeps the other histories shorter.
 const REVISIONS_MAX: i64 = 100_000;
@@ -122,6 +122,8 @@ fn replay(layout: &Layout, state: Vec<KeyValue>, versions: Vec<KeyValue>) -> Vec
             "jobs" if has_finished(object) => true,
             // The owner of an encrypted object is unknown, but these nearly always have one.
             "pods" | "replicasets" | "endpointslices" | ENDPOINTS if object.json.is_null() => true,
+            // No owner can bring their content back.
+            "secrets" | "persistentvolumeclaims" => false,
             // The owner has discarded it, will replace it, or is named itself.
             _ => object.owners().iter().any(|owner| uids.contains(owner.uid)),
         };

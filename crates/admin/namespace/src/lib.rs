@@ -15,6 +15,7 @@ mod plan;
 mod restore;
 mod revision;
 mod stored;
+mod transient;
 
 pub use earlier::Earlier;
 pub use error::Error;

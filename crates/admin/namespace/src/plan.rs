@@ -3,15 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::earlier::Earlier;
-use crate::layout::{ENDPOINTS, NAMESPACES, SERVICES};
+use crate::layout::{NAMESPACES, SERVICES};
 use crate::order::{self, Stage, Write};
 use crate::outside::Outside;
-use crate::stored::{Owner, Stored, is_terminating, items, text};
-
-/// The kinds that replace a missing pod. The pods of a Node mirror its static pods.
-const POD_CONTROLLERS: [&str; 6] = ["ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController", "Node"];
-/// The values of the label `endpointslice.kubernetes.io/managed-by` for Kubernetes' own controllers.
-const SLICE_CONTROLLERS: [&str; 2] = ["endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"];
+use crate::stored::{Owner, Stored, is_terminating};
+use crate::transient::{has_finished, is_transient, selecting_services};
 
 /// What a restore would do. Objects are named as for kubectl, such as `deployments/web`.
 #[derive(Default)]
@@ -164,37 +160,6 @@ fn existing(old: &Stored, now: &Stored) -> Option<Verdict> {
         _ => return None,
     };
     Some(Verdict::Refuse(reason.to_owned()))
-}
-
-/// The names of the Services whose Endpoints are written by Kubernetes.
-pub fn selecting_services(objects: &[Stored]) -> BTreeSet<&str> {
-    let selects = |object: &&Stored| object.resource == SERVICES && !object.json["spec"]["selector"].is_null();
-    objects.iter().filter(selects).map(|service| service.name.as_str()).collect()
-}
-
-/// Whether the object expires, or a controller replaces it. Old pods and endpoints would bring back their nodes and
-/// addresses, which other pods may have now.
-pub fn is_transient(object: &Stored, selecting_services: &BTreeSet<&str>) -> bool {
-    let metadata = &object.json["metadata"];
-    match object.resource.as_str() {
-        "events" | "leases" => true,
-        "pods" => items(&metadata["ownerReferences"]).iter().any(|owner| {
-            // Operators define kinds with the same names in their own groups.
-            let is_built_in = !text(&owner["apiVersion"]).contains('.');
-            owner["controller"] == true && is_built_in && POD_CONTROLLERS.contains(&text(&owner["kind"]))
-        }),
-        "endpointslices" => {
-            SLICE_CONTROLLERS.contains(&text(&metadata["labels"]["endpointslice.kubernetes.io/managed-by"]))
-        }
-        ENDPOINTS => selecting_services.contains(object.name.as_str()),
-        _ => object.kv.lease != 0,
-    }
-}
-
-pub fn has_finished(job: &Stored) -> bool {
-    items(&job.json["status"]["conditions"])
-        .iter()
-        .any(|condition| matches!(text(&condition["type"]), "Complete" | "Failed") && condition["status"] == "True")
 }
 
 /// What the return of an object sets off outside the namespace.

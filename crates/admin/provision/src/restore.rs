@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::admin::{Admin, LIFETIME_DEFAULT, ROOT_USER, endpoints, set_endpoints};
 use crate::error::{Error, Result, Warn, Warning};
-use crate::files::{self, PUBLIC};
+use crate::files::{self, PUBLIC, SECRET};
 use crate::host::Host;
 use crate::update::{self, Folder};
 use crate::{settings, texts};
@@ -57,6 +57,12 @@ impl<'a> Layout<'a> {
     /// Without `hosts`, the members are those of the old folders. Without `admin`, the cluster gets new authorities.
     /// `output` must be new or empty.
     pub fn new(admin: Option<&'a Admin>, hosts: &[String], output: &'a Path, warn: Warn<'_>) -> Result<Layout<'a>> {
+        if admin.zip(fs::canonicalize(output).ok()).is_some_and(|(admin, output)| admin.path.starts_with(output)) {
+            return Err(Error::Argument(format!(
+                "{} has the old folders; keep them, and give a new --output",
+                output.display()
+            )));
+        }
         files::check_unused(output)?;
         let folders = admin.map(|admin| update::neighbours(admin, warn)).transpose()?.unwrap_or_default();
         let hosts = match (admin, hosts) {
@@ -86,15 +92,25 @@ impl<'a> Layout<'a> {
         Ok(layout)
     }
 
-    /// The old folder of a member, and its `etcd.yaml`.
+    /// The old folder of a member, and its `etcd.yaml`. A new name takes that of another member, because `common.yaml`
+    /// can lack a setting, and has none of the files that settings name.
     fn former(&self, host: &Host) -> Option<(&Path, String)> {
-        configurations(&self.folders).find(|(_, text)| settings::get(text, "name") == Some(&host.name))
+        let own = configurations(&self.folders).find(|(_, text)| settings::get(text, "name") == Some(&host.name));
+        own.or_else(|| configurations(&self.folders).next())
     }
 
-    /// Where the members will archive, unless that is changed.
+    fn settings(&self) -> Option<String> {
+        self.former(&self.hosts[0]).map(|(_, text)| text).or_else(|| self.admin?.common().ok())
+    }
+
+    /// Where the old folders have the archive.
     pub fn archive(&self) -> Option<String> {
-        let text = self.former(&self.hosts[0]).map(|(_, text)| text).or_else(|| self.admin?.common().ok())?;
-        settings::get(&text, "archive-location").map(str::to_owned)
+        settings::get(&self.settings()?, "archive-location").map(str::to_owned)
+    }
+
+    /// Whether the settings in the old folders contain this text.
+    pub fn has_setting(&self, part: &str) -> bool {
+        self.settings().is_some_and(|text| settings::contain(&text, part))
     }
 
     /// Writes all folders, and returns those of the members. If that fails, none is left.
@@ -126,8 +142,12 @@ impl<'a> Layout<'a> {
                 })?;
                 // With the state `existing`, a folder that has lost its data cannot begin an empty cluster.
                 admin.write_member(&folder, host, &texts::joining(&restored(text, backup), &initial_cluster))?;
-                if let Some((old, _)) = self.former(host) {
+                if let Some((old, text)) = self.former(host) {
                     copy_files(old, &folder, &|name| name != "etcd.yaml" && !name.contains(".log"))?;
+                    let [from, to] = [settings::get(&text, "name").unwrap_or_default(), &host.name]
+                        .map(|name| format!("/{name}/etcd.yaml"));
+                    let unit = folder.join("etcd.default");
+                    files::write(&unit, &files::read(&unit)?.replace(&from, &to), SECRET)?;
                 }
                 Ok(folder)
             };
@@ -169,6 +189,7 @@ impl<'a> Layout<'a> {
     fn configuration(&self, host: &Host, common: &str) -> String {
         let new = texts::configuration(host, "", "existing", common);
         let Some((_, old)) = self.former(host) else { return new };
+        let old = settings::set(&old, "name", Some(&Value::from(&*host.name).to_string()));
         if client_urls(&old).any(|url| url == host.client_url()) {
             return old;
         }
@@ -196,7 +217,7 @@ fn restored(text: &str, backup: &Backup<'_>) -> String {
         .chain(archive.as_deref().map(|it| ("archive-location", Some(it))));
     let text = changes.fold(text.to_owned(), |text, (name, value)| settings::set(&text, name, value));
     // The old archiver may have run elsewhere, or on a recorded retention. Its successor must not keep less, or in plain text.
-    let is_given = |flag: &str| text.lines().any(|line| line.split('#').next().is_some_and(|it| it.contains(flag)));
+    let is_given = |flag: &str| settings::contain(&text, flag);
     let missing = backup.archive_args.iter().filter(|it| !it.split('=').next().is_some_and(is_given));
     let missing = missing.filter(|_| settings::get(&text, "archive-location").is_some());
     missing.fold(text.clone(), |text, flag| settings::prepend(&text, "archive-args", flag))

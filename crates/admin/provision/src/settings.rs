@@ -6,6 +6,11 @@ pub fn get<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     Some(value.split(" #").next()?.trim().trim_matches(['"', '\'']))
 }
 
+/// Whether `part` occurs outside of comments.
+pub fn contain(text: &str, part: &str) -> bool {
+    text.lines().any(|line| line.split('#').next().is_some_and(|it| it.contains(part)))
+}
+
 /// Replaces, adds or removes a setting. `new` is YAML. All other lines stay as they are.
 pub fn set(text: &str, name: &str, new: Option<&str>) -> String {
     let mut setting = new.map(|new| format!("{name}: {new}\n"));
@@ -24,7 +29,9 @@ pub fn set(text: &str, name: &str, new: Option<&str>) -> String {
 
 /// Adds a first item to a list in brackets, with dashes, or in one text with commas. The item must need no quotes.
 pub fn prepend(text: &str, name: &str, item: &str) -> String {
-    let is_data = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
+    let is_data = |line: &&str| {
+        !matches!(line.trim(), "" | "null" | "~" | "''" | "\"\"") && !line.trim().starts_with(['#', '>', '|'])
+    };
     let mut lines = text.split_inclusive('\n');
     let first = lines.find_map(|line| value(line, name)).filter(is_data);
     let Some(line) = first.or_else(|| lines.find(is_data).filter(|line| line.starts_with([' ', '-']))) else {
@@ -54,6 +61,8 @@ mod tests {
         for (old, new) in [
             ("a:\nb: 1", "a: [x]\nb: 1"),
             ("a: [y] # why", "a: [x,y] # why"),
+            ("a: null", "a: [x]\n"),
+            ("a: >-\n  y", "a: >-\n  x,y"),
             ("a: 'y'", "a: 'x,y'"),
             ("a: # why\n  - y", "a: # why\n  - x\n  - y"),
         ] {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use archive::read::{Archive, Listing, Range, Restored, Target, Verified};
 use archive::time::parse_period;
-use archive::{Location, Parent, Time};
+use archive::{Location, Time};
 use clap::ArgMatches;
 use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, READING, TEMP_DIR, TIMELINE, given};
 use cmdline::cancellation::Cancellation;
@@ -187,12 +187,12 @@ fn verified(verified: &Verified, format: Format) -> Result<()> {
 }
 
 fn restored(
-    Restored { point, keys, leases, bump_revision, .. }: &Restored,
+    Restored { point, parent, keys, leases, bump_revision, .. }: &Restored,
     output: &Path,
     format: Format,
 ) -> Result<()> {
     let (cluster, timeline) = point.origin.clone().unwrap_or_default();
-    let token = Parent { cluster, revision: point.revision }.new_token();
+    let token = parent.new_token();
     if format == Format::Json {
         let all = json!({
             "output": output.display().to_string(), "revision": point.revision, "time": point.time.map(Time::rfc_3339),

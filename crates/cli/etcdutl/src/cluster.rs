@@ -7,18 +7,19 @@ mod flags;
 mod report;
 mod restore;
 
-use std::path::PathBuf;
-
 use clap::ArgMatches;
 use cmdline::dispatch::block_on;
-use cmdline::fail::{Exit, Failure, Result};
+use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
-use cmdline::out;
 use cmdline::spec::CommandSpec;
 use cmdline::text::names;
-use provision::{Access, Admin, Application, Checks, Error, Host, Step, Warning};
+use provision::{Access, Admin, Application, Checks, Host, Step};
 
-use self::flags::{ADMIN, ARCHIVE, FINISH, FORCE, LIFETIME, OUTPUT, PREFIX, READ_ONLY, ROOT, non_empty};
+use self::flags::{
+    ADMIN, ARCHIVE, FINISH, FORCE, LIFETIME, OUTPUT, PREFIX, READ_ONLY, ROOT, admin_path, new_directory, non_empty,
+    output,
+};
+use self::report::{failure, warn};
 use crate::args::paths;
 
 const INIT: CommandSpec = CommandSpec {
@@ -140,35 +141,4 @@ fn admin(matches: &ArgMatches) -> Result<Admin> {
     let path = admin_path(matches)?;
     let path = path.ok_or_else(|| Failure::arguments("give the admin folder with --admin, or load its file env"))?;
     Admin::open(&path).map_err(failure)
-}
-
-fn admin_path(matches: &ArgMatches) -> Result<Option<PathBuf>> {
-    let variable = || std::env::var_os("ETCDUTL_ADMIN").filter(|path| !path.is_empty()).map(PathBuf::from);
-    Ok(non_empty(&ADMIN, matches)?.map(PathBuf::from).or_else(variable))
-}
-
-fn new_directory(matches: &ArgMatches) -> Result<PathBuf> {
-    output(matches)?.ok_or_else(|| Failure::arguments("give the directory for the new folders with --output DIR"))
-}
-
-fn output(matches: &ArgMatches) -> Result<Option<PathBuf>> {
-    Ok(non_empty(&OUTPUT, matches)?.map(PathBuf::from))
-}
-
-fn warn(warning: Warning) {
-    out::warning(&warning.to_string());
-}
-
-/// Chooses the exit code, and keeps the failed endpoints for the log.
-fn failure(error: Error) -> Failure {
-    let failure = Failure::new(Exit::Error, &error);
-    match error {
-        Error::Argument(_) | Error::NotAdmin(_) | Error::Foreign(_) => failure.exiting(Exit::BadArguments),
-        Error::Connection(source) => failure.caused_by(&source).exiting(Exit::BadConnection),
-        Error::Request(source)
-        | Error::NotAdded(source)
-        | Error::Unreachable { source, .. }
-        | Error::PendingLearner { source, .. } => failure.caused_by(&source),
-        _ => failure,
-    }
 }

@@ -11,6 +11,7 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod backups;
 mod client;
 mod http;
 mod inspection;
@@ -20,8 +21,8 @@ mod metrics;
 mod rpc;
 mod status;
 
+pub use backups::set_archiver;
 pub use http::debug::profile_page;
-pub use inspection::backups::{can_archive, set_archiver};
-pub use inspection::serve_inspection;
+pub use inspection::{can_archive, serve_inspection};
 pub use listen::{Protocols, serve, serve_http};
 pub use metrics::configure_metrics;

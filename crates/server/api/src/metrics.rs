@@ -122,7 +122,7 @@ pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)
 pub(crate) fn render(handle: &Handle) -> Vec<u8> {
     let _guard = TABLE.scrape_lock.lock();
     handle.refresh_metrics();
-    let archiver = crate::inspection::backups::archiver(handle);
+    let archiver = crate::backups::archiver(handle);
     TABLE.archiver_failing.set(i64::from(!archiver.failure.is_empty() || !archiver.reported_failure.is_empty()));
     telemetry::metrics::render(telemetry::calls::latencies())
 }

@@ -53,14 +53,15 @@ const ALLOWED: &[(&str, &str)] = &[
     ("archive", "quorate-client offline store bolt proto"),
     ("past", "archive inspect quorate-client proto"),
     ("namespace", "past archive quorate-client proto"),
-    ("provision", "inspect quorate-client proto"),
+    ("provision", "inspect offline quorate-client proto"),
     ("cmdline", "past archive inspect quorate-client offline proto"),
     ("etcdutl", "cmdline provision past archive inspect quorate-client offline"),
     ("etcdctl", "etcdutl cmdline namespace past archive inspect quorate-client proto"),
     ("client", "quorate-client"),
     (
         "etcd",
-        "quorate api config node traces net telemetry etcdctl etcdutl cmdline quorate-client member disk proxy grpc",
+        "quorate api config node traces net telemetry etcdctl etcdutl cmdline quorate-client member disk proxy grpc \
+         archive",
     ),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto"),

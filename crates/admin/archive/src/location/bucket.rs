@@ -14,7 +14,6 @@ use object_store::path::Path as Key;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
 
-use super::Credentials;
 use super::checksum::Checksums;
 use super::http::Http;
 use super::variables::Variables;
@@ -23,6 +22,15 @@ use crate::Error;
 /// Retries of one request. The archiver repeats an upload without a limit, and readers [wait](Http::wait_out_failures).
 const RETRIES_MAX: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Where the keys of a bucket may come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Credentials {
+    /// Only from variables, and the files that they name.
+    Environment,
+    /// Also from the services of a cloud instance, a container or a web identity.
+    Cloud,
+}
 
 /// The kinds of store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use super::bucket::Bucket;
 use crate::name::{BLOCK, Label, Name, ROOT, TimelineId, VERSION};
 use crate::{Error, Identities, Recipients};
 
-const CONCURRENT_BLOCKS: usize = 16;
+const CONCURRENT_BLOCKS: usize = 12;
 
 /// An entry of a listing.
 pub(crate) enum Entry {
@@ -80,6 +80,7 @@ impl Location {
         };
         let (mut cursor, mut may_skip) =
             (Cursor { prefix: format!("{directory}/"), ..Cursor::default() }, bucket.is_sorted);
+        let mut skipped = None;
         loop {
             let page = self.page(bucket, &mut cursor).await?;
             may_skip &= page.is_sorted() && !page.is_empty();
@@ -91,16 +92,25 @@ impl Location {
             let Some((first, timeline)) = last.and_then(|it| Some((it.label.sequence()? / BLOCK, it.timeline))) else {
                 continue;
             };
+            if skipped.replace(timeline.clone()).is_some_and(|last| last == timeline) {
+                continue;
+            }
             let mut known =
                 if indexes == Indexes::Used { self.indexes(bucket, &timeline).await? } else { BTreeMap::new() };
             known.remove(&first);
-            let mut blocks = stream::iter(first..)
-                .map(|at| self.block(bucket, &timeline, at, known.get(&at)))
-                .buffered(CONCURRENT_BLOCKS);
-            let mut end = first;
+            // Some servers read the whole directory for each new listing. Without indexes, each therefore has ten blocks.
+            let width = |at: i64| if at % 10 == 0 && known.is_empty() { 10 } else { 1 };
+            let last = known.keys().next_back().copied().unwrap_or(i64::MAX);
+            let starts = std::iter::successors(Some(first), |at| Some(at + width(*at)).filter(|next| *next <= last));
+            let read = |at: i64| {
+                let prefix =
+                    if width(at) == 1 { block_prefix(&timeline, at) } else { format!("{timeline}/{:06}", at / 10) };
+                self.block(bucket, prefix, known.get(&at))
+            };
+            let (mut blocks, mut end) = (stream::iter(starts).map(read).buffered(CONCURRENT_BLOCKS).boxed(), first);
             while let Some(block) = blocks.try_next().await?.filter(|block| !block.is_empty()) {
                 block.into_iter().for_each(&mut add);
-                end += 1;
+                end += width(end);
             }
             // The ordinary listing goes on from there, and so finds what follows a gap.
             if end > first {
@@ -132,13 +142,7 @@ impl Location {
             .collect())
     }
 
-    async fn block(
-        &self,
-        bucket: &Bucket,
-        timeline: &TimelineId,
-        block: i64,
-        index: Option<&Name>,
-    ) -> Result<Paths, Error> {
+    async fn block(&self, bucket: &Bucket, prefix: String, index: Option<&Name>) -> Result<Paths, Error> {
         let line =
             |line: &str| line.split_once(' ').and_then(|(bytes, path)| Some((path.to_owned(), bytes.parse().ok()?)));
         if let Some(name) = index
@@ -147,7 +151,7 @@ impl Location {
         {
             return Ok(paths);
         }
-        self.all(bucket, block_prefix(timeline, block)).await
+        self.all(bucket, prefix).await
     }
 
     async fn all(&self, bucket: &Bucket, prefix: String) -> Result<Paths, Error> {

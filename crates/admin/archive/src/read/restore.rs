@@ -16,7 +16,7 @@ use crate::catalog::Span;
 use crate::messages::{AuthState, Header, LeaseTtl};
 use crate::name::Label;
 use crate::scratch::{self, blocking};
-use crate::{Error, Retain, Time};
+use crate::{Error, Parent, Retain, Time};
 
 /// A lookup can end after the chunk with the lease's key. This many later chunks are searched for it.
 const LOOKAHEAD_CHUNKS: usize = 100;
@@ -28,8 +28,8 @@ const CONFIRMING_CHUNKS: usize = 5;
 pub struct Restored {
     /// The state in the file.
     pub point: Point,
-    /// The id of its cluster.
-    pub cluster: u64,
+    /// The same, for the token of the restored cluster.
+    pub parent: Parent,
     /// The number of keys.
     pub keys: u64,
     /// The number of leases.
@@ -94,9 +94,10 @@ impl Archive {
         let (((keys, leases), (retain, recipients)), point) = self.with(target, write).await?;
         let bump_revision = (self.highest_revision - point.revision) as u64 + offline::BUMP_MARGIN;
         let cluster = point.origin.as_ref().map_or(0, |(cluster, _)| *cluster);
+        let parent = Parent { cluster, revision: point.revision, founder: self.catalog.founder(cluster) };
         Ok(Restored {
             point,
-            cluster,
+            parent,
             keys,
             leases,
             bump_revision,

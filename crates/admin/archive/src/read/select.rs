@@ -60,6 +60,17 @@ pub async fn select<'a>(
     let Some((best, point)) = found.pop() else { return Ok(None) };
     let mut point = Point { origin: Some((best.timeline.id.cluster, best.timeline.id.name.clone())), ..point };
     let last_seen = best.chunks.last().map(|chunk| chunk.label.arrived).unwrap_or_default().max(best.end());
+    // Members that were forgotten in a restore can go on, and archive too.
+    let (cluster, time) = (best.timeline.id.cluster, point.time.unwrap_or_default());
+    let is_successor = |it: &&Timeline| {
+        it.id.began() < time.floor() && catalog.parent(it.id.cluster).is_some_and(|it| it.cluster == cluster)
+    };
+    if let Some(restored) = catalog.timelines.values().filter(|it| it.record.is_some()).find(is_successor) {
+        point.warnings.push(format!(
+            "by then, another cluster was restored from this one. For its state, add --timeline {:x}",
+            restored.id.cluster
+        ));
+    }
     let mut others = Vec::new();
     for (span, other) in found {
         let is_consistent = match target {

@@ -16,7 +16,7 @@ use super::select::{Point, Target};
 use super::versions::{Collector, Versions};
 use crate::catalog::Span;
 use crate::scratch::blocking;
-use crate::{Credentials, Error, Location, Retain};
+use crate::{Credentials, Error, Location, Parent, Retain};
 
 /// Whether a key is wanted.
 type Selection = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
@@ -25,7 +25,7 @@ type Selection = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 pub struct Source(Kind);
 
 enum Kind {
-    Archive(Archive),
+    Archive(Box<Archive>),
     File(Arc<Rows>),
 }
 
@@ -34,7 +34,7 @@ impl Source {
     pub async fn open(text: &str, credentials: Credentials, options: Options) -> Result<Source, Error> {
         let path = Path::new(text).to_owned();
         if !path.is_file() {
-            return Ok(Source(Kind::Archive(Archive::open(Location::open(text, credentials)?, options).await?)));
+            return Ok(Source(Kind::Archive(Archive::open(Location::open(text, credentials)?, options).await?.into())));
         }
         (options.progress)("reading the snapshot".to_owned());
         let rows = blocking(move || {
@@ -77,9 +77,10 @@ impl Source {
         let (revision, leases) = (rows.revision, rows.metadata().leases.len() as u64);
         let keys = blocking(move || Layout::of(&rows, revision, revision)).await?.keys;
         let (point, bump_revision) = (Point { revision, ..Point::default() }, offline::BUMP_MARGIN);
-        let (retain, recipients) = (Retain::Unknown, Vec::new());
+        let (parent, retain, recipients) =
+            (Parent { cluster, revision, founder: cluster }, Retain::Unknown, Vec::new());
         Ok((
-            Restored { point, cluster, keys, leases, bump_revision, highest_revision: revision, retain, recipients },
+            Restored { point, parent, keys, leases, bump_revision, highest_revision: revision, retain, recipients },
             None,
         ))
     }

@@ -182,7 +182,7 @@ fn an_incomplete_snapshot_replaces_no_complete_one() {
 #[test]
 fn a_second_archiver_shortens_nothing_of_the_first() {
     let mut site = Site::default();
-    let (mut long, mut short) = (site.start(1, Some(Retain::Forever), 0), site.start(1, hours(2), 0));
+    let (mut long, mut short) = (site.start(1, Some(Retain::Forever), 0), site.start(1, hours(2), 1));
     site.run(10, &mut [&mut long, &mut short]);
     [long, short].into_iter().for_each(|archiver| site.stop(archiver));
     [2, 3, 1].into_iter().for_each(|period| site.session(1, hours(period), 0, 10));
@@ -244,4 +244,26 @@ fn a_prune_is_misled_neither_by_a_wrong_date_nor_by_an_unproven_lengthening() {
         let plan = Plan::of(site.catalog.clone(), None, None, site.time(100 * HOUR)).unwrap();
         assert_eq!(plan.histories.iter().map(|it| it.is_abandoned).collect::<Vec<_>>(), [false; 2], "{offsets:?}");
     }
+}
+
+#[test]
+fn a_takeover_with_an_outdated_flag_shortens_nothing() {
+    let mut site = Site { is_elsewhere: true, ..Site::default() };
+    site.session(1, Some(Retain::Forever), 0, 10);
+    site.session(1, hours(2), 0, 10);
+    assert_eq!(site.oldest(1), 1);
+}
+
+#[test]
+fn a_second_archiver_that_was_stopped_first_shortens_nothing_at_its_return() {
+    let mut site = Site::default();
+    let mut long = site.start(1, Some(Retain::Forever), 0);
+    site.run(1, &mut [&mut long]);
+    let mut short = site.start(1, hours(2), 0);
+    site.run(5, &mut [&mut long, &mut short]);
+    site.stop(short);
+    site.run(5, &mut [&mut long]);
+    site.stop(long);
+    site.session(1, hours(2), 0, 10);
+    assert_eq!(site.oldest(1), 1);
 }

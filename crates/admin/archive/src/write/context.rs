@@ -67,8 +67,8 @@ pub enum Event {
     Vanished,
     /// This retention applies to the timeline.
     Retaining { retain: Retain },
-    /// The location has histories with this cluster id that are not provably this archiver's.
-    OtherHistories { histories: usize },
+    /// The location has a history with this cluster id that is not provably this archiver's.
+    OtherHistory { timeline: String, retain: Retain },
     /// Reported every second.
     Health(Health),
     /// Retention has deleted objects.

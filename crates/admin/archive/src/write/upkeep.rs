@@ -24,6 +24,8 @@ use crate::{Error, Identities, Recipients, Retain, Time, prune};
 
 /// The longest time between passes.
 const PERIOD_MAX: Duration = Duration::from_secs(60 * 60);
+/// The same while the operator is asked for something, so that the finding ends soon after the answer.
+const QUESTION_PERIOD: Duration = Duration::from_secs(5 * 60);
 /// How long the last record may take. Without it, the next archiver only waits longer before it deletes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The marks of a lineage that a record has. It is compared with a whole one.
@@ -42,10 +44,10 @@ pub struct Upkeep<'a> {
     written: Time,
     /// For a timeline and its last revision, whether the cluster had the same hash.
     compared: BTreeMap<(TimelineId, i64), bool>,
-    /// The number of histories that were reported.
-    reported: usize,
-    /// See [`Observer::leftovers`].
-    leftovers: usize,
+    /// The other histories that are in the log.
+    reported: BTreeSet<TimelineId>,
+    /// See [`question`].
+    question: Option<String>,
 }
 
 impl Upkeep<'_> {
@@ -55,7 +57,15 @@ impl Upkeep<'_> {
         let place = endpoints.into_iter().fold(host, |hash, it| XxHash3_64::oneshot_with_seed(hash, it.as_bytes()));
         let heartbeat = (context.settings.interval * HEARTBEAT_INTERVALS).as_millis() as u64;
         let record = Record { heartbeat, place, pid: std::process::id(), ..Record::default() };
-        Upkeep { context, record, stored: None, written: Time(0), compared: BTreeMap::new(), reported: 0, leftovers: 0 }
+        Upkeep {
+            context,
+            record,
+            stored: None,
+            written: Time(0),
+            compared: BTreeMap::new(),
+            reported: BTreeSet::new(),
+            question: None,
+        }
     }
 
     /// Runs a pass at the beginning, after each snapshot or election, and periodically. Never returns.
@@ -68,29 +78,17 @@ impl Upkeep<'_> {
             context.may_upload.send_replace(true);
             let min = context.settings.interval;
             let max = self.record.retain().period().map_or(PERIOD_MAX, |retain| PERIOD_MAX.min(retain / 4)).max(min);
+            let max = if self.question.is_some() { max.min(QUESTION_PERIOD).max(min) } else { max };
             let is_done = result.is_ok() && self.stored.as_ref() == Some(&self.record);
             retry = if is_done { Duration::ZERO } else { Backoff { min, max }.after(retry) };
             pause = if is_done { max } else { retry };
-            match result.err().map(|error| error.to_string()).or_else(|| self.growth()) {
+            match result.err().map(|error| error.to_string()).or_else(|| self.question.clone()) {
                 None => context.recover(Source::Retention),
                 Some(error) => {
                     context.fail(Source::Retention, &error);
                     context.report(Event::RetentionFailed { error });
                 }
             }
-        }
-    }
-
-    /// Why the archive keeps growing, although nothing fails.
-    fn growth(&self) -> Option<String> {
-        match (self.record.retain(), self.leftovers) {
-            (Retain::Unknown, _) => {
-                Some("the archive has no recorded retention: give --retain once, such as --retain=7d".to_owned())
-            }
-            (_, 0) => None,
-            (_, count) => Some(format!(
-                "expired histories remain ({count}), because they may be of another cluster: run `etcdutl archive prune`"
-            )),
         }
     }
 
@@ -120,17 +118,18 @@ impl Upkeep<'_> {
         let observer =
             Observer { id, now: context.now(), given, has_writes: &has_writes, is_restart: &is_restart, is_full };
         let expiry = observer.review(&mut catalog, &mut self.record);
-        self.leftovers = observer.leftovers(&catalog, &self.record);
+        self.question = question(&observer, &catalog, &self.record);
         if context.position().retain.replace(self.record.retain()).is_none() {
             context.report(Event::Retaining { retain: self.record.retain() });
         }
-        let histories = catalog
+        for head in catalog
             .heads()
             .into_iter()
-            .filter(|head| head.id != *id && (!has_writes(head) || head.retain() > self.record.retain()))
-            .count();
-        if histories > std::mem::replace(&mut self.reported, histories) {
-            context.report(Event::OtherHistories { histories });
+            .filter(|it| it.id != *id && (!has_writes(it) || it.retain() > self.record.retain()))
+        {
+            if self.reported.insert(head.id.clone()) {
+                context.report(Event::OtherHistory { timeline: head.id.name.clone(), retain: head.retain() });
+            }
         }
         // A full location accepts the record only after the deletions.
         let stored = self.store(id).await;
@@ -200,6 +199,32 @@ impl Upkeep<'_> {
         }
         Ok(())
     }
+}
+
+/// What only the operator can decide, although nothing fails.
+fn question(observer: &Observer<'_>, catalog: &Catalog, record: &Record) -> Option<String> {
+    let (lineage, retain, cluster) = (catalog.timelines[observer.id].lineage(), record.retain(), observer.id.cluster);
+    // A restore that was meant has bumped the revision far beyond the old one.
+    let floor = lineage.as_ref().map_or(1, |it| (it.revision - offline::BUMP_MARGIN as i64 / 2).max(1));
+    let is_lost = |it: &&Timeline| {
+        it.has_other_origin(lineage.as_ref()) && it.active().0 <= record.since && it.last_revision() > floor
+    };
+    if let Some(lost) = catalog.heads().into_iter().find(is_lost) {
+        return Some(format!(
+            "this cluster has begun anew, and lacks an earlier history of its id, up to revision {}. Restore that with \
+             `etcdutl cluster restore`, or remove it with `etcdutl archive prune`, each with --timeline {}",
+            lost.last_revision(),
+            lost.id.name
+        ));
+    } else if retain == Retain::Unknown {
+        return Some("the archive has no recorded retention: give --retain once, such as --retain=7d".to_owned());
+    }
+    (observer.leftovers(catalog, record) > 0).then(|| {
+        format!(
+            "expired histories remain, because they may be of another cluster: run `etcdutl archive prune LOCATION \
+             --timeline {cluster:x} --retain {retain}`"
+        )
+    })
 }
 
 /// Whether another process has this id. In a container, each archiver gets the same.

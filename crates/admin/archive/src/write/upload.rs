@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::context::{Context, Event};
 use super::download::Image;
@@ -25,6 +25,8 @@ use crate::scratch::{self, blocking};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// A store that keeps failing is reported at this interval.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+/// How long the first snapshot waits for the record. A slow listing must not hold up the backup.
+const RECORD_WAIT: Duration = Duration::from_secs(5);
 /// How many intervals pass between checks that the newest manifest still exists.
 const CHECK_INTERVALS: u32 = 20;
 
@@ -138,7 +140,8 @@ impl Uploader<'_> {
     /// Stores the next part, or the manifest.
     async fn store_part(&mut self) -> Result<(), Error> {
         let (context, snapshot) = (self.context, self.snapshot.as_mut().expect("there is a snapshot"));
-        drop(context.may_upload.subscribe().wait_for(|may_upload| *may_upload).await);
+        drop(timeout(RECORD_WAIT, context.may_upload.subscribe().wait_for(|may_upload| *may_upload)).await);
+        context.may_upload.send_replace(true);
         if snapshot.sealed.is_none() {
             snapshot.sealed = Some(seal(context, snapshot).await?);
         }

@@ -154,10 +154,15 @@ fn report(event: Event, started: &[(&str, Value)], progress: &mut Option<Progres
         Event::Vanished => log::line("warn", "objects have vanished from the store; taking a new snapshot", &[]),
         Event::Health(health) => tell_member(&health),
         Event::Retaining { retain } => log::info("applying the retention", [("retain", retain.to_string().into())]),
-        Event::OtherHistories { histories } => {
-            let fields =
-                [("histories", histories.into()), ("advice", "`etcdutl archive prune` shows and removes them".into())];
-            log::info("other histories keep their own retention", fields);
+        Event::OtherHistory { timeline, retain } => {
+            let advice = format!(
+                "to keep less of it, run `etcdutl archive prune LOCATION --timeline {timeline} --retain PERIOD`"
+            );
+            log::line(
+                "info",
+                "another history keeps its own retention",
+                &[("retain", &retain.to_string()), ("advice", &advice)],
+            );
         }
         Event::Expired { objects } => log::info("removed expired objects", [("objects", objects.into())]),
         Event::RetentionFailed { error } => log::line("warn", "cannot remove expired objects", &[("error", &error)]),

@@ -1,5 +1,6 @@
 //! The flags and arguments of the commands.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use archive::time::parse_period;
@@ -43,4 +44,17 @@ pub fn non_empty(flag: &Flag, matches: &ArgMatches) -> Result<Option<String>> {
 
 pub fn words(matches: &ArgMatches) -> Result<Vec<String>> {
     arguments(matches).into_iter().map(utf8).collect()
+}
+
+pub fn admin_path(matches: &ArgMatches) -> Result<Option<PathBuf>> {
+    let variable = || std::env::var_os("ETCDUTL_ADMIN").filter(|path| !path.is_empty()).map(PathBuf::from);
+    Ok(non_empty(&ADMIN, matches)?.map(PathBuf::from).or_else(variable))
+}
+
+pub fn new_directory(matches: &ArgMatches) -> Result<PathBuf> {
+    output(matches)?.ok_or_else(|| Failure::arguments("give the directory for the new folders with --output DIR"))
+}
+
+pub fn output(matches: &ArgMatches) -> Result<Option<PathBuf>> {
+    Ok(non_empty(&OUTPUT, matches)?.map(PathBuf::from))
 }

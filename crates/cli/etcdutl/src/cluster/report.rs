@@ -1,13 +1,15 @@
-//! What the commands print: what was written, and the next steps of the operator.
+//! What the commands print: what was written or has failed, and the next steps of the operator.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use archive::Time;
-use cmdline::fail::Result;
+use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
 use inspect::words::{count, list};
-use provision::{Access, AddedClient, AddedMember, Admin, Host, Renewal, Renewed, Rotation, STATE_DIRECTORY, Step};
+use provision::{
+    Access, AddedClient, AddedMember, Admin, Error, Host, Renewal, Renewed, Rotation, STATE_DIRECTORY, Step, Warning,
+};
 use syntax::shell_word;
 
 pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<&str>) -> Result<()> {
@@ -203,4 +205,22 @@ fn word(path: &Path) -> String {
 /// A time for a message.
 fn time(time: SystemTime) -> Time {
     Time((inspect::seconds(time) * 1000.0) as i64)
+}
+
+pub fn warn(warning: Warning) {
+    out::warning(&warning.to_string());
+}
+
+/// Chooses the exit code, and keeps the failed endpoints for the log.
+pub fn failure(error: Error) -> Failure {
+    let failure = Failure::new(Exit::Error, &error);
+    match error {
+        Error::Argument(_) | Error::NotAdmin(_) | Error::Foreign(_) => failure.exiting(Exit::BadArguments),
+        Error::Connection(source) => failure.caused_by(&source).exiting(Exit::BadConnection),
+        Error::Request(source)
+        | Error::NotAdded(source)
+        | Error::Unreachable { source, .. }
+        | Error::PendingLearner { source, .. } => failure.caused_by(&source),
+        _ => failure,
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use archive::read::{Point, Restored, Source};
-use archive::{Credentials, Parent, Retain, Time};
+use archive::{Credentials, Retain, Time};
 use clap::ArgMatches;
 use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES, ask};
@@ -20,7 +20,7 @@ use inspect::words::{count, duration, list};
 use provision::{Admin, Backup, Layout};
 
 use super::flags::{self, ADMIN, ARCHIVE, OUTPUT, non_empty};
-use super::{failure, report, warn};
+use super::report::{self, failure, warn};
 use crate::archive::{FALLBACK_TTL, REV, TIME, restore_flags};
 
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -56,25 +56,44 @@ Examples:
 };
 
 pub async fn run(matches: &ArgMatches) -> Result<()> {
-    let (output, words) = (super::new_directory(matches)?, flags::words(matches)?);
+    let (output, words) = (flags::new_directory(matches)?, flags::words(matches)?);
     let Some((source, hosts)) = words.split_first().filter(|(first, _)| !first.contains('=') || first.contains('/'))
     else {
         return Err(Failure::arguments("give the backup first: the location of an archive, or a snapshot file"));
     };
-    let admin = super::admin_path(matches)?.map(|path| Admin::open(&path)).transpose().map_err(|error| {
-        Failure::new(Exit::Error, format!("{error}. If the folder is lost, omit --admin and unset ETCDUTL_ADMIN"))
-    })?;
+    let admin =
+        flags::admin_path(matches)?.map(|path| Admin::open(&path)).transpose().map_err(|error| match error {
+            provision::Error::File { .. } => Failure::new(
+                Exit::Error,
+                format!("{error}. If the folder is lost, omit --admin and unset ETCDUTL_ADMIN"),
+            ),
+            other => failure(other),
+        })?;
     let layout = Layout::new(admin.as_ref(), hosts, &output, &warn).map_err(failure)?;
     let is_file = Path::new(source).is_file();
     let archive = non_empty(&ARCHIVE, matches)?.or((!is_file && admin.is_none()).then(|| source.clone()));
     let archive = archive.as_deref().map(provision::archive_location).transpose().map_err(failure)?;
 
-    let (Restored { point, cluster, keys, highest_revision, retain, recipients, .. }, file) =
+    let (Restored { point, parent, keys, highest_revision, retain, recipients, .. }, file) =
         read(source, matches).await?;
     let target = archive.clone().or_else(|| layout.archive());
     preview(&point, keys, &layout, admin.as_ref(), target.as_deref())?;
-    if admin.is_none() && !recipients.is_empty() {
+    let is_cloud = archive_flags::credentials(matches) == Credentials::Cloud && admin.is_none();
+    let mut archive_args: Vec<String> = recipients.iter().map(|key| format!("--recipient={key}")).collect();
+    archive_args.extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then(|| format!("--retain={retain}")));
+    archive_args.extend(is_cloud.then(|| "--cloud-credentials".to_owned()));
+    if !recipients.is_empty() && !layout.has_setting("--recipient") {
         out::warning("new backups are encrypted only for --identity. Add any other --recipient to archive-args again");
+    }
+    if retain != Retain::Unknown && layout.has_setting("--retain") && !layout.has_setting(&format!("--retain={retain}"))
+    {
+        out::warning(&format!("the archive has the retention {retain}, but --retain in the old folders will apply"));
+    }
+    let own = provision::archive_location(source).ok().filter(|_| !is_file);
+    if let Some((former, _)) = layout.archive().zip(own).filter(|(former, own)| Path::new(former) != Path::new(own)) {
+        out::warning(&format!(
+            "the old folders name another archive, {former}. Check that they are those of this cluster"
+        ));
     }
     if DRY_RUN.is_on(matches) {
         return Ok(());
@@ -82,22 +101,13 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     ask(matches, Some(&format!("Write the folders to {}?", output.display())))?;
 
     let revision = provision::first_revision(highest_revision, SystemTime::now()).map_err(failure)?;
-    let is_cloud = archive_flags::credentials(matches) == Credentials::Cloud && admin.is_none();
-    let arguments = [
-        (retain != Retain::Unknown && retain != Retain::DEFAULT).then(|| format!("--retain={retain}")),
-        is_cloud.then(|| "--cloud-credentials".to_owned()),
-    ];
     let snapshot = file.as_ref().map_or_else(|| source.clone(), |file| format!("/dev/fd/{}", file.as_raw_fd()));
     let backup = Backup {
         snapshot: Path::new(&snapshot),
         bump_revision: revision.abs_diff(point.revision),
-        token: Parent { cluster, revision: point.revision }.new_token(),
+        token: parent.new_token(),
         archive,
-        archive_args: arguments
-            .into_iter()
-            .flatten()
-            .chain(recipients.iter().map(|key| format!("--recipient={key}")))
-            .collect(),
+        archive_args,
     };
     let progress = Progress::new("writing the folders");
     let folders = layout.write(&backup).map_err(failure)?;

@@ -13,8 +13,8 @@ pub(super) fn archivers(cluster: &Cluster<'_>) -> Vec<Finding> {
     let mut failures: Vec<_> = own.chain(reported).filter(|(_, cause)| !cause.is_empty()).collect();
     failures.dedup();
     let next = (
-        "Remove the cause. The archiver tries again by itself, and a restart would lose the changes that wait for their \
-         upload. Then check the archive",
+        "Remove the cause. The archiver tries again by itself. Restart it only to change a setting, because changes may \
+         wait in it for their upload. Then check the archive",
         "etcdutl archive list LOCATION",
     );
     failures

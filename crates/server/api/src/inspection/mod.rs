@@ -3,7 +3,6 @@
 //! A member asks the others on their peer ports, so this needs no quorum and no credentials of a client.
 
 mod activity;
-pub(crate) mod backups;
 mod observation;
 pub(crate) mod samples;
 
@@ -81,6 +80,13 @@ pub(crate) async fn activity(handle: &Handle, request: ActivityRequest, user: &s
         answer.ok().flatten().unwrap_or(ActivityResponse { missing: vec![member.name], ..Default::default() })
     };
     activity::merge(join_all(members(handle).into_iter().map(of_member)).await)
+}
+
+/// Whether another member answers, and runs an archiver when it is its turn. An older Quorate does not tell, and is
+/// trusted to.
+pub async fn can_archive(handle: &Handle, id: MemberId) -> bool {
+    let observation = ask::<Observation>(handle, id, &PeerRequest::default()).await.ok().flatten();
+    observation.is_some_and(|it| it.archiver.is_none_or(|it| it.is_configured && it.failure.is_empty()))
 }
 
 fn members(handle: &Handle) -> Vec<MemberSurvey> {

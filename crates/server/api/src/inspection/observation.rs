@@ -1,7 +1,6 @@
 //! This member's observation of itself. It is derived from the status and the metrics, like that of an etcd member.
 
-use super::backups;
-use crate::{metrics, status};
+use crate::{backups, metrics, status};
 use locks::Mutex;
 use member::ids::MemberId;
 use node::Handle;

@@ -97,7 +97,7 @@ pub(super) async fn activity(permit: Permit<'_>, request: ActivityRequest) -> Re
 
 pub(super) async fn report_backup(permit: Permit<'_>, request: ReportBackupRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
-    inspection::backups::record_report(handle, &request);
+    crate::backups::record_report(handle, &request);
     Ok(encoded(&ReportBackupResponse { header: header(handle, handle.revision()) }))
 }
 

@@ -11,7 +11,7 @@ use super::answer::{encoded, failed, status_of};
 use super::audited;
 use super::gate::Permit;
 use super::streams::Responses;
-use crate::inspection::backups;
+use crate::backups;
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use grpc::{Code, Status};

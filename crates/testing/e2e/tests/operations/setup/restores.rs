@@ -28,7 +28,8 @@ async fn an_archive_returns_with_the_old_folders_and_then_without_them() {
     expect_archived(&setup).await;
     setup.refused("etcdutl cluster restore backup --output new", "This restores revision 4").await;
     setup.admin("etcdutl cluster restore backup --output new --dry-run; test ! -e new").await;
-    setup.refused("etcdutl cluster restore backup --output cluster --yes", "not empty").await;
+    setup.refused("etcdutl cluster restore backup --output cluster --yes", "keep them").await;
+    setup.refused("etcdutl cluster restore backup --output hosts --yes", "not empty").await;
 
     let (output, first_id, first) = restore(&mut setup, "backup --rev 2 --admin old/admin").await;
     assert!(output.contains(&format!("continues at revision {first}.")) && first > 1_000_000_000, "{output}");
@@ -65,6 +66,11 @@ async fn a_snapshot_returns_twice_with_a_higher_revision_and_at_a_new_address() 
     setup.admin("etcdctl history /app/k --archive backup").await;
     assert_eq!(setup.try_as("app", "etcdctl get /app/k").await.expect("a value"), "/app/k\nv\n");
     setup.admin("grep -q 'max-txn-ops: 77' cluster/m1/etcd.yaml; grep -q KEY=1 cluster/m1/etcd.default").await;
+    let renamed = setup.admin("etcdutl cluster restore s.db --output new -y n1=127.0.0.1; cat new/n1/etcd.*").await;
+    assert!(
+        ["name: \"n1\"", "max-txn-ops: 77", "KEY=1", "=/var/lib/etcd/n1/"].iter().all(|it| renamed.contains(it)),
+        "{renamed}"
+    );
 }
 
 #[tokio::test]
@@ -96,6 +102,8 @@ async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unk
     setup.configure(0, "begin-anew: true\n");
     setup.start_all().await;
     setup.refused("etcdctl doctor --production", "--begin-anew").await;
+    let finds = async || setup.admin("etcdctl doctor || true").await.contains("lacks an earlier history").then_some(());
+    until("doctor names the history that was left behind", finds).await;
 }
 
 #[tokio::test]

@@ -1,9 +1,8 @@
 //! What this member has learned about backups since its start, from its own archiver and from the reports of any.
 
 use locks::{Mutex, MutexGuard};
-use member::ids::MemberId;
 use node::Handle;
-use proto::quoratepb::{Archiver, Backups, Observation, PeerRequest, ReportBackupRequest};
+use proto::quoratepb::{Archiver, Backups, ReportBackupRequest};
 use std::time::{Duration, Instant, SystemTime};
 
 /// An archiver repeats its report every 10 seconds. Reports do not name their sender, so a good one must not erase the
@@ -36,13 +35,6 @@ pub(crate) fn archiver(handle: &Handle) -> Archiver {
 /// Records that this member can run an archiver, and why that cannot archive. `failure` is empty if it can.
 pub fn set_archiver(handle: &Handle, failure: &str) {
     locked(handle).own = Archiver { is_configured: true, failure: shortened(failure), ..Archiver::default() };
-}
-
-/// Whether another member answers, and runs an archiver when it is its turn. An older Quorate does not tell, and is
-/// trusted to.
-pub async fn can_archive(handle: &Handle, id: MemberId) -> bool {
-    let observation = super::ask::<Observation>(handle, id, &PeerRequest::default()).await.ok().flatten();
-    observation.is_some_and(|it| it.archiver.is_none_or(|it| it.is_configured && it.failure.is_empty()))
 }
 
 /// A client has been sent a complete snapshot.

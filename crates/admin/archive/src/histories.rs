@@ -1,0 +1,110 @@
+//! Connects timelines to histories, by their records.
+
+use std::time::Duration;
+
+use prost::Message;
+use store::Lineage;
+
+use crate::catalog::{Catalog, Timeline};
+use crate::name::Label;
+use crate::record::{Other, Record};
+use crate::{Error, Identities, Location, Parent, Retain};
+
+impl Record {
+    /// What it says about a timeline with the same cluster id, unless that has grown since.
+    pub fn about(&self, timeline: &Timeline) -> Option<Other> {
+        self.others.get(&timeline.id.name).copied().filter(|other| other.active >= timeline.active().0)
+    }
+}
+
+impl Timeline {
+    pub fn retain(&self) -> Retain {
+        self.record.as_ref().map_or(Retain::Unknown, Record::retain)
+    }
+
+    pub fn lineage(&self) -> Option<Lineage> {
+        self.record.as_ref()?.lineage.parse().ok()
+    }
+
+    /// Whether `other` is this timeline, or one that it continues.
+    pub fn includes(&self, other: &Timeline) -> bool {
+        let record = self.record.as_ref().filter(|_| self.id.cluster == other.id.cluster);
+        self.id == other.id || record.and_then(|record| record.about(other)).is_some_and(|it| it.is_continued)
+    }
+
+    /// Whether a cluster with this lineage provably has all writes of this timeline.
+    pub fn leads_to(&self, lineage: Option<&Lineage>) -> bool {
+        self.lineage().zip(lineage).is_some_and(|(own, later)| later.continues(&own, self.last_revision()))
+    }
+
+    /// Whether its cluster provably comes from another bootstrap or restore than one with this lineage.
+    pub fn has_other_origin(&self, lineage: Option<&Lineage>) -> bool {
+        self.lineage().zip(lineage).is_some_and(|(own, other)| own.has_other_origin(other))
+    }
+
+    /// Whether an archiver may still add to it, if it has not for this long.
+    pub fn may_grow(&self, silence: Duration) -> bool {
+        self.record.as_ref().is_some_and(|record| silence < Duration::from_millis(record.heartbeat.saturating_mul(2)))
+    }
+}
+
+impl Catalog {
+    /// Reads the newest record of each timeline that no other one continues. Returns why some cannot be read. Their
+    /// retention is then unknown.
+    pub async fn read_records(&mut self, location: &Location) -> Result<Vec<String>, Error> {
+        let (mut read, mut problems) = (Vec::<&Timeline>::new(), Vec::new());
+        for timeline in self.timelines.values_mut().rev() {
+            let Some(last) = timeline.records.last().filter(|_| !read.iter().any(|it| it.includes(timeline))) else {
+                continue;
+            };
+            let name = timeline.name(Label::Record(last.label), last.suffix);
+            timeline.record =
+                Some(match location.get(&name).await.and_then(|it| Identities::default().open(&name, &it)) {
+                    Ok(content) => Record::decode(content).unwrap_or_default(),
+                    Err(error @ (Error::Object { .. } | Error::Key(_))) => {
+                        problems.push(error.to_string());
+                        Record::default()
+                    }
+                    Err(error) => return Err(error),
+                });
+            read.push(timeline);
+        }
+        Ok(problems)
+    }
+
+    /// The timelines that no other one continues. Each stands for a history.
+    pub fn heads(&self) -> Vec<&Timeline> {
+        let recorded: Vec<&Timeline> = self.timelines.values().filter(|it| it.record.is_some()).collect();
+        self.timelines
+            .values()
+            .filter(|it| !recorded.iter().any(|other| other.id != it.id && other.includes(it)))
+            .collect()
+    }
+
+    /// The lineage of a timeline, or else that of one which continues it.
+    pub fn lineage_of(&self, timeline: &Timeline) -> Option<Lineage> {
+        timeline
+            .lineage()
+            .or_else(|| self.timelines.values().rev().filter(|it| it.includes(timeline)).find_map(Timeline::lineage))
+    }
+
+    /// Whether two timelines provably have different histories.
+    pub fn are_apart(&self, one: &Timeline, other: &Timeline) -> bool {
+        let lineages =
+            self.lineage_of(one).zip(self.lineage_of(other)).filter(|_| !one.includes(other) && !other.includes(one));
+        one.id.cluster != other.id.cluster || lineages.is_some_and(|(one, other)| one.is_apart_from(&other))
+    }
+
+    /// The state from which a cluster was restored.
+    pub fn parent(&self, cluster: u64) -> Option<Parent> {
+        let own = self.timelines.values().filter(|it| it.id.cluster == cluster);
+        own.filter_map(|it| it.record.as_ref()).find_map(|record| Parent::of(&record.restore_token))
+    }
+
+    /// The first cluster of a series of restores.
+    pub fn founder(&self, cluster: u64) -> u64 {
+        // A restore from a snapshot file knows only the cluster before it.
+        let ancestors = std::iter::successors(Some(cluster), |cluster| Some(self.parent(*cluster)?.founder));
+        ancestors.take(self.timelines.len() + 1).last().unwrap_or(cluster)
+    }
+}
