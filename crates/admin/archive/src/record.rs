@@ -83,6 +83,12 @@ pub struct Other {
     /// The cluster has all of its writes, and it has this timeline's retention from now on.
     #[prost(bool, tag = "3")]
     pub is_continued: bool,
+    /// Two archivers have run side by side, and this timeline's is the one that wrote it.
+    #[prost(bool, tag = "4")]
+    pub is_own: bool,
+    /// It was continued from another place, so a shorter retention returns it to its own.
+    #[prost(bool, tag = "5")]
+    pub is_adopted: bool,
 }
 
 impl Record {

@@ -40,17 +40,21 @@ impl Observer<'_> {
         catalog.assume(self.id, self.now, record);
         let (own, mut heads) = (&catalog.timelines[self.id], catalog.heads());
         heads.retain(|head| head.id != own.id && !head.has_other_origin(own.lineage().as_ref()));
+        self.measure(catalog, record);
         if record.since == 0 {
             record.set_retain(self.given.unwrap_or_else(|| self.recorded(&heads)));
-            record.since = self.since(&heads, record.retain());
+            record.since = self.now.0.max(1);
+            // A timeline that has run beside a predecessor is a second archiver's, whose owner has shortened nothing.
+            for (head, earlier) in predecessors(&heads, record.retain()) {
+                record.since = record.since.min(earlier.since).max(1);
+                record.others.entry(head.id.name.clone()).and_modify(|it| it.is_own = true);
+            }
         }
-        self.measure(catalog, record);
         for head in heads {
             // A copy of the cluster has all writes too, and a member that takes over may have an outdated flag. Only the
             // owner's own restart is an explicit change.
             let is_restart = head.record.as_ref().is_none_or(self.is_restart);
-            let is_own =
-                head.active().0 <= record.since || head.record.as_ref().is_some_and(|it| it.since == record.since);
+            let is_own = head.active().0 <= record.since || record.about(head).is_some_and(|it| it.is_own);
             let may_apply = match head.retain().cmp(&record.retain()) {
                 Ordering::Equal => true,
                 // A second archiver in this place must find its own timeline, or its next start would look like a change.
@@ -60,7 +64,14 @@ impl Observer<'_> {
             let has_ended = (self.is_full && is_restart) || !head.may_grow(self.age(record, head, head.active()));
             if may_apply && has_ended && (self.has_writes)(head) {
                 for timeline in catalog.timelines.values().filter(|it| head.includes(it)) {
-                    record.others.entry(timeline.id.name.clone()).and_modify(|it| it.is_continued = true);
+                    let is_adopted = !is_restart
+                        || head.record.as_ref().and_then(|it| it.about(timeline)).is_some_and(|it| it.is_adopted);
+                    if !is_adopted || head.retain() <= record.retain() {
+                        record
+                            .others
+                            .entry(timeline.id.name.clone())
+                            .and_modify(|it| *it = Other { is_continued: true, is_adopted, ..*it });
+                    }
                 }
             }
         }
@@ -73,26 +84,15 @@ impl Observer<'_> {
         expiry
     }
 
-    /// Since when this archiver's owner has had an own retention. A timeline that has run since then belongs to a second
-    /// archiver, whose owner has shortened nothing.
-    fn since(&self, heads: &[&Timeline], retain: Retain) -> i64 {
-        let records = || heads.iter().filter_map(|head| Some((head.record.as_ref()?, head.active().0)));
-        let is_own = |(record, active): &(&Record, i64)| {
-            record.retain() == retain
-                || records().any(|(other, _)| other.retain() > record.retain() && other.since <= *active)
-        };
-        records().filter(is_own).map(|(record, _)| record.since).fold(self.now.0, i64::min).max(1)
-    }
-
-    /// The number of histories that may be this cluster's past and have expired. Their newest states stay, and add up.
-    pub fn leftovers(&self, catalog: &Catalog, record: &Record) -> usize {
+    /// A history that may be this cluster's past, and has expired. The newest states of such ones stay, and add up.
+    pub fn leftover<'a>(&self, catalog: &'a Catalog, record: &Record) -> Option<&'a Timeline> {
         let is_left = |head: &&Timeline| {
             let retain = head.record.as_ref().map_or(record.retain(), |it| it.retain().max(record.retain()));
             let silence = self.age(record, head, head.active());
             let has_expired = retain.period().is_some_and(|period| silence >= period) && !head.may_grow(silence);
             has_expired && !head.parts.is_empty() && !catalog.are_apart(&catalog.timelines[self.id], head)
         };
-        catalog.heads().into_iter().filter(is_left).count()
+        catalog.heads().into_iter().find(is_left)
     }
 
     /// The retention without the flag. A head that may be of another cluster can only lengthen it.
@@ -116,7 +116,7 @@ impl Observer<'_> {
             let told = witnesses
                 .iter()
                 .filter_map(|(witness, shift)| Some(witness.about(timeline)?.shift.saturating_add(*shift)));
-            Other { active: timeline.active().0, shift: told.fold(at_most(timeline), i64::min), is_continued: false }
+            Other { active: timeline.active().0, shift: told.fold(at_most(timeline), i64::min), ..Other::default() }
         };
         record.others =
             others().map(|it| (it.id.name.clone(), record.about(it).unwrap_or_else(|| first_seen(it)))).collect();
@@ -126,6 +126,15 @@ impl Observer<'_> {
     fn age(&self, record: &Record, timeline: &Timeline, time: Time) -> Duration {
         self.now.since(Time(time.0.saturating_add(record.about(timeline).map_or(0, |it| it.shift))))
     }
+}
+
+/// The heads that an archiver with this retention has probably written itself. After a change of its flag, it cannot tell
+/// which of two archivers it was, and assumes the one that keeps less.
+fn predecessors<'a>(heads: &[&'a Timeline], retain: Retain) -> Vec<(&'a Timeline, &'a Record)> {
+    let all = || heads.iter().filter_map(|head| Some((*head, head.record.as_ref()?)));
+    let is_changed = all().all(|(head, _)| head.retain() != retain);
+    let keeps_less = |head: &Timeline| all().any(|(_, it)| it.retain() > head.retain() && it.since <= head.active().0);
+    all().filter(|(head, _)| if is_changed { keeps_less(head) } else { head.retain() == retain }).collect()
 }
 
 /// The longest retention of the heads that include a timeline, or that may continue it without a proof.

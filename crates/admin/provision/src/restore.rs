@@ -96,7 +96,9 @@ impl<'a> Layout<'a> {
     /// can lack a setting, and has none of the files that settings name.
     fn former(&self, host: &Host) -> Option<(&Path, String)> {
         let own = configurations(&self.folders).find(|(_, text)| settings::get(text, "name") == Some(&host.name));
-        own.or_else(|| configurations(&self.folders).next())
+        let current = endpoints(&self.admin?.path).unwrap_or_default();
+        let is_removed = |text: &str| !client_urls(text).any(|url| current.iter().any(|it| it == url));
+        own.or_else(|| configurations(&self.folders).min_by_key(|(_, text)| is_removed(text)))
     }
 
     fn settings(&self) -> Option<String> {

@@ -267,3 +267,28 @@ fn a_second_archiver_that_was_stopped_first_shortens_nothing_at_its_return() {
     site.session(1, hours(2), 0, 10);
     assert_eq!(site.oldest(1), 1);
 }
+
+#[test]
+fn a_running_archiver_shortens_nothing_of_one_that_comes_and_goes() {
+    let mut site = Site::default();
+    let mut short = site.start(1, hours(2), 0);
+    for given in [Some(Retain::Forever), Some(Retain::Forever), hours(100)] {
+        let mut long = site.start(1, given, 0);
+        site.run(3, &mut [&mut short, &mut long]);
+        site.stop(long);
+    }
+    site.run(10, &mut [&mut short]);
+    assert_eq!(site.oldest(1), 1);
+}
+
+#[test]
+fn a_copy_cannot_shorten_what_it_has_adopted() {
+    let mut site = Site { is_elsewhere: true, ..Site::default() };
+    site.session(1, Some(Retain::Forever), 0, 5);
+    site.session(1, None, 0, 5);
+    site.is_elsewhere = false;
+    let mut copy = site.start(1, hours(2), 0);
+    site.is_elsewhere = true;
+    site.run(10, &mut [&mut copy]);
+    assert_eq!((site.oldest(1), site.catalog.timelines.len()), (1, 2));
+}

@@ -26,6 +26,7 @@ use crate::{Error, Identities, Recipients, Retain, Time, prune};
 const PERIOD_MAX: Duration = Duration::from_secs(60 * 60);
 /// The same while the operator is asked for something, so that the finding ends soon after the answer.
 const QUESTION_PERIOD: Duration = Duration::from_secs(5 * 60);
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long the last record may take. Without it, the next archiver only waits longer before it deletes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The marks of a lineage that a record has. It is compared with a whole one.
@@ -203,28 +204,33 @@ impl Upkeep<'_> {
 
 /// What only the operator can decide, although nothing fails.
 fn question(observer: &Observer<'_>, catalog: &Catalog, record: &Record) -> Option<String> {
-    let (lineage, retain, cluster) = (catalog.timelines[observer.id].lineage(), record.retain(), observer.id.cluster);
-    // A restore that was meant has bumped the revision far beyond the old one.
-    let floor = lineage.as_ref().map_or(1, |it| (it.revision - offline::BUMP_MARGIN as i64 / 2).max(1));
+    let (own, retain) = (&catalog.timelines[observer.id], record.retain());
+    let lineage = own.lineage();
+    // A restore with a bump, or of the last state, leaves no higher revision behind.
+    let first = catalog.spans().filter(|it| own.includes(it.timeline)).map(|it| it.snapshot().revision).min();
+    let floor = lineage.as_ref().filter(|it| it.is_restored()).map_or(1, |it| first.unwrap_or(it.revision));
     let is_lost = |it: &&Timeline| {
         it.has_other_origin(lineage.as_ref()) && it.active().0 <= record.since && it.last_revision() > floor
     };
-    if let Some(lost) = catalog.heads().into_iter().find(is_lost) {
+    if let Some(lost) =
+        catalog.heads().into_iter().find(is_lost).filter(|_| observer.now.since(Time(record.since)) < DAY)
+    {
         return Some(format!(
-            "this cluster has begun anew, and lacks an earlier history of its id, up to revision {}. Restore that with \
-             `etcdutl cluster restore`, or remove it with `etcdutl archive prune`, each with --timeline {}",
+            "this cluster has begun anew, and lacks an earlier history of its id, up to revision {}. If that is a mistake, \
+             run `etcdutl cluster restore` with --timeline {}. Otherwise, this report ends after a day",
             lost.last_revision(),
             lost.id.name
         ));
     } else if retain == Retain::Unknown {
         return Some("the archive has no recorded retention: give --retain once, such as --retain=7d".to_owned());
     }
-    (observer.leftovers(catalog, record) > 0).then(|| {
-        format!(
-            "expired histories remain, because they may be of another cluster: run `etcdutl archive prune LOCATION \
-             --timeline {cluster:x} --retain {retain}`"
-        )
-    })
+    let flags = match observer.leftover(catalog, record)? {
+        Timeline { record: None, id, .. } => format!(" --timeline {:x} --retain {retain}", id.cluster),
+        _ => String::new(),
+    };
+    Some(format!(
+        "expired histories remain, because they may be of another cluster: run `etcdutl archive prune LOCATION{flags}`"
+    ))
 }
 
 /// Whether another process has this id. In a container, each archiver gets the same.
