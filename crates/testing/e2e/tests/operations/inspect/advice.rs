@@ -11,7 +11,11 @@ const SOURCES: [&str; 4] = [
 ];
 
 /// The tests that cause findings, below `crates`.
-const TESTS: [&str; 2] = ["testing/e2e/tests/operations/inspect", "testing/e2e/tests/cluster/repair"];
+const TESTS: [&str; 3] = [
+    "testing/e2e/tests/operations/archive/stores",
+    "testing/e2e/tests/operations/inspect",
+    "testing/e2e/tests/cluster/repair",
+];
 
 /// Each test, and the commands that it takes from real output and executes. A command has one entry for each place in
 /// the sources.

@@ -123,6 +123,7 @@ async fn etcds_families_exist_or_are_listed_as_absent() {
     assert_eq!(
         new,
         [
+            "quorate_archiver_failing",
             "quorate_build_info",
             "quorate_delayed_requests_total",
             "quorate_last_repair_timestamp_seconds",
