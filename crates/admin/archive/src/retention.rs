@@ -50,6 +50,8 @@ impl Observer<'_> {
                 record.others.entry(head.id.name.clone()).and_modify(|it| it.is_own = true);
             }
         }
+        // The records of these timelines are read only in the next pass. Until then, their retention is unknown.
+        let mut returned = Vec::new();
         for head in heads {
             // A copy of the cluster has all writes too, and a member that takes over may have an outdated flag. Only the
             // owner's own restart is an explicit change.
@@ -66,7 +68,9 @@ impl Observer<'_> {
                 for timeline in catalog.timelines.values().filter(|it| head.includes(it)) {
                     let is_adopted = !is_restart
                         || head.record.as_ref().and_then(|it| it.about(timeline)).is_some_and(|it| it.is_adopted);
-                    if !is_adopted || head.retain() <= record.retain() {
+                    if is_adopted && head.retain() > record.retain() {
+                        returned.push(timeline.id.clone());
+                    } else {
                         record
                             .others
                             .entry(timeline.id.name.clone())
@@ -81,6 +85,7 @@ impl Observer<'_> {
         // Another history's owner may have asked for more, without being able to record it yet.
         let is_abandoned = |it: &Timeline| !catalog.are_apart(own, it) && !it.may_grow(age(it, it.active()));
         expiry.0.retain(|id, _| own.includes(&catalog.timelines[id]) || is_abandoned(&catalog.timelines[id]));
+        expiry.0.retain(|id, _| !returned.contains(id));
         expiry
     }
 
@@ -134,7 +139,8 @@ fn predecessors<'a>(heads: &[&'a Timeline], retain: Retain) -> Vec<(&'a Timeline
     let all = || heads.iter().filter_map(|head| Some((*head, head.record.as_ref()?)));
     let is_changed = all().all(|(head, _)| head.retain() != retain);
     let keeps_less = |head: &Timeline| all().any(|(_, it)| it.retain() > head.retain() && it.since <= head.active().0);
-    all().filter(|(head, _)| if is_changed { keeps_less(head) } else { head.retain() == retain }).collect()
+    let least = all().filter(|(head, _)| keeps_less(head)).map(|(head, _)| head.retain()).min();
+    all().filter(|(head, _)| Some(head.retain()) == if is_changed { least } else { Some(retain) }).collect()
 }
 
 /// The longest retention of the heads that include a timeline, or that may continue it without a proof.
