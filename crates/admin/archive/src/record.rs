@@ -14,7 +14,7 @@ use prost::Message;
 pub enum Retain {
     /// For this long.
     For(Duration),
-    /// Nobody has said, so nothing is deleted.
+    /// No retention is recorded or given, so nothing is deleted.
     Unknown,
     /// Nothing is deleted.
     Forever,
