@@ -6,7 +6,7 @@ use net::Accepted;
 use node::Handle;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]
@@ -25,8 +25,8 @@ pub struct Client {
     pub uses_gateway: bool,
     /// Whether the connection has TLS.
     pub uses_tls: bool,
-    /// See [`Accepted::handshake_time`].
-    pub handshake_time: Duration,
+    /// See [`Accepted::accepted_at`].
+    pub accepted_at: Option<Instant>,
     /// Whether it is the console, which has no other endpoint.
     pub is_console: bool,
     /// Whether it has presented a certificate.
@@ -37,7 +37,7 @@ pub struct Client {
 
 impl Client {
     /// The client at the other end of a connection.
-    pub(crate) fn of(Accepted { stream, handshake_time, .. }: &Accepted, handle: &Handle) -> Client {
+    pub(crate) fn of(Accepted { stream, accepted_at, .. }: &Accepted, handle: &Handle) -> Client {
         let common_name = handle.settings().client_cert_auth.then(|| stream.common_name()).flatten();
         let flow = Flow::new(stream.peer().map(|address| address.ip()));
         Client {
@@ -46,7 +46,7 @@ impl Client {
             common_name,
             certificate_name: handle.settings().audit.as_ref().and_then(|_| stream.common_name()),
             uses_tls: stream.is_tls(),
-            handshake_time: *handshake_time,
+            accepted_at: Some(*accepted_at),
             has_certificate: stream.peer_certificate().is_some(),
             ..Client::default()
         }

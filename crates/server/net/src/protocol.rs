@@ -13,7 +13,7 @@ use rustix::net::{RecvFlags, recv};
 use socket::Socket;
 use std::io;
 use std::os::fd::AsFd;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, Interest};
 
@@ -41,8 +41,8 @@ pub struct Accepted {
     pub first: Bytes,
     /// Whether they are the beginning of the HTTP/2 preface.
     pub is_http2: bool,
-    /// The time from its acceptance to these bytes.
-    pub handshake_time: Duration,
+    /// When it has left the accept queue.
+    pub accepted_at: Instant,
 }
 
 /// Detects the protocol, after the TLS handshake if there is one.
@@ -69,7 +69,7 @@ pub(super) async fn detect(
         rejections.log(&Rejected { address: stream.peer(), reason: Reason::OnlyPlain });
     }
     let is_http2 = first[..] == *HTTP2;
-    Ok(Accepted { stream, first, is_http2, handshake_time: accepted_at.elapsed() })
+    Ok(Accepted { stream, first, is_http2, accepted_at })
 }
 
 /// Performs the TLS handshake if the first byte begins one. Consumes no application data, so an idle client costs only

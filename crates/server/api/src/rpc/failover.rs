@@ -215,8 +215,8 @@ impl Failover {
         // The timeout of an HTTP client often begins anew after the TLS handshake. If it has waited for the port, a
         // second long wait would cost its lease.
         let is_https = client.uses_gateway && client.uses_tls;
-        let is_urgent =
-            is_https && path == path::LEASE_KEEP_ALIVE && access.handle.has_just_opened(client.handshake_time);
+        let has_waited = client.accepted_at.is_some_and(|at| access.handle.has_waited_for_port(at.into()));
+        let is_urgent = is_https && path == path::LEASE_KEEP_ALIVE && has_waited;
         let settings = access.handle.settings();
         let patience = if is_urgent { settings.election_timeout / 2 } else { settings.request_timeout };
         if recovers(access.handle, patience).await { Verdict::Recovered } else { Verdict::Refuse }

@@ -33,10 +33,13 @@ impl Handle {
         self.0.diversion_changed.notify_waiters();
     }
 
-    /// Whether a request that arrives now has probably waited for the client port to open. The handshake of its
-    /// connection does not count, because it is slow just then: all clients that have waited shake hands at once.
-    pub fn has_just_opened(&self, handshake_time: Duration) -> bool {
-        self.0.port_opened.get().is_some_and(|at| at.elapsed() < handshake_time + self.0.settings.election_timeout / 2)
+    /// Whether a request has probably waited for the client port to open. The acceptance of its connection decides,
+    /// because all that follows is slow just then: the clients that have waited shake hands and send at once.
+    pub fn has_waited_for_port(&self, accepted_at: Instant) -> bool {
+        let settings = &self.0.settings;
+        self.0.port_opened.get().is_some_and(|&opened| {
+            accepted_at < opened + settings.election_timeout / 2 && opened.elapsed() < settings.request_timeout
+        })
     }
 
     /// The [outage](Handle::outage), or else `Leaderless`. That is no outage for probes, because the member cannot tell

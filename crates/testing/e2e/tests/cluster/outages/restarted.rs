@@ -9,6 +9,7 @@ use proto::methods::path;
 use proto::status::STARTING;
 use std::path::Path;
 use testkit::{Cluster, TIMEOUT, grpc, http1, in_time, ours, until};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixDatagram};
 
 const SERVE_ALL: &str = "--serve-grpc-without-quorum";
@@ -180,7 +181,7 @@ async fn a_plain_json_renewal_waits_for_the_port_and_then_for_the_quorum() {
 }
 
 #[tokio::test]
-async fn a_renewal_over_https_does_not_wait_twice_however_slow_its_handshake_is() {
+async fn a_renewal_over_https_does_not_wait_twice_however_slowly_it_arrives() {
     let mut cluster = stopped_cluster("").await;
     let (port, member) = (cluster.ports.port(6), &mut cluster.members[0]);
     member.flags(&["--auto-tls", &format!("--listen-client-urls={},https://127.0.0.1:{port}", member.client_url())]);
@@ -193,10 +194,13 @@ async fn a_renewal_over_https_does_not_wait_twice_however_slow_its_handshake_is(
     member.client().with_timeout(Some(2 * SHORT_ELECTION)).put(put("k")).await.unwrap_err();
 
     let client = tls::Client::new(tls::ClientSettings { alpn_protocols: vec!["http/1.1"], ..Default::default() });
-    let stream = client.unwrap().connect(socket::Socket::Tcp(connection), "127.0.0.1", TIMEOUT).await.unwrap();
-    let renewal = http1::request("POST", "/v3/lease/keepalive", &[], r#"{"ID":"1"}"#).map(Full::new);
-    let refusal = http1::begin(stream, renewal).await.unwrap().collect().await.unwrap().to_bytes();
-    assert!(String::from_utf8_lossy(&refusal).contains(STARTING), "{refusal:?}");
+    let mut stream = client.unwrap().connect(socket::Socket::Tcp(connection), "127.0.0.1", TIMEOUT).await.unwrap();
+    stream.write_all(b"POST /v3/lease/keepalive HTTP/1.0\r\nHost: 127.0.0.1\r\nContent-Length: 10\r\n").await.unwrap();
+    member.client().with_timeout(Some(SHORT_ELECTION)).put(put("k")).await.unwrap_err();
+    stream.write_all(b"\r\n{\"ID\":\"1\"}").await.unwrap();
+    let mut refusal = String::new();
+    let read = in_time("the response", stream.read_to_string(&mut refusal)).await;
+    assert!(refusal.contains(STARTING), "{read:?}: {refusal}");
     assert!(!plain.is_finished());
 }
 
