@@ -5,6 +5,7 @@ mod checksum;
 mod dial;
 mod http;
 mod listing;
+mod mounts;
 mod variables;
 
 use std::fs::{self, DirBuilder};
@@ -152,6 +153,7 @@ fn key(name: &Name) -> Key {
 
 /// Creates a directory that only its owner can read, unless it exists.
 fn create_private(path: &Path) -> Result<(), Error> {
+    mounts::check(path).map_err(Error::file("write to", path))?;
     let parent = || fs::File::open(path.join(".."))?.sync_all();
     match DirBuilder::new().mode(0o700).create(path) {
         Ok(()) => {
