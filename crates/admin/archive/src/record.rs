@@ -69,6 +69,9 @@ pub struct Record {
     /// The id of its process.
     #[prost(uint32, tag = "8")]
     pub pid: u32,
+    /// A hash that is new with each start of its machine, and in each container.
+    #[prost(fixed64, tag = "9")]
+    pub boot: u64,
 }
 
 /// What an archiver has found out about another timeline.
@@ -86,7 +89,7 @@ pub struct Other {
     /// Two archivers have run side by side, and this timeline's is the one that wrote it.
     #[prost(bool, tag = "4")]
     pub is_own: bool,
-    /// It was continued from another place, so a shorter retention returns it to its own.
+    /// It was continued from another place or boot, so a shorter retention returns it to its own.
     #[prost(bool, tag = "5")]
     pub is_adopted: bool,
 }
@@ -130,7 +133,8 @@ impl Parent {
         format!("restored-from-{:x}-{}-{:016x}{founder}", self.cluster, self.revision, crate::name::random())
     }
 
-    pub(crate) fn of(token: &str) -> Option<Parent> {
+    /// The origin in a token from [`Parent::new_token`].
+    pub fn of(token: &str) -> Option<Parent> {
         let parts: Vec<&str> = token.strip_prefix("restored-from-")?.split('-').collect();
         let id = |at: usize| u64::from_str_radix(parts.get(at)?, 16).ok();
         Some(Parent { cluster: id(0)?, revision: parts.get(1)?.parse().ok()?, founder: id(3).or(id(0))? })

@@ -56,17 +56,19 @@ impl Observer<'_> {
             // A copy of the cluster has all writes too, and a member that takes over may have an outdated flag. Only the
             // owner's own restart is an explicit change.
             let is_restart = head.record.as_ref().is_none_or(self.is_restart);
+            // The clone of a machine has its place too, and nothing tells it from a machine that has rebooted.
+            let is_owner = is_restart && head.record.as_ref().is_none_or(|it| it.boot == record.boot);
             let is_own = head.active().0 <= record.since || record.about(head).is_some_and(|it| it.is_own);
             let may_apply = match head.retain().cmp(&record.retain()) {
                 Ordering::Equal => true,
                 // A second archiver in this place must find its own timeline, or its next start would look like a change.
                 Ordering::Less => is_own || !is_restart,
-                Ordering::Greater => is_own && is_restart && self.given.is_some(),
+                Ordering::Greater => is_own && is_owner && self.given.is_some(),
             };
             let has_ended = (self.is_full && is_restart) || !head.may_grow(self.age(record, head, head.active()));
             if may_apply && has_ended && (self.has_writes)(head) {
                 for timeline in catalog.timelines.values().filter(|it| head.includes(it)) {
-                    let is_adopted = !is_restart
+                    let is_adopted = !is_owner
                         || head.record.as_ref().and_then(|it| it.about(timeline)).is_some_and(|it| it.is_adopted);
                     if is_adopted && head.retain() > record.retain() {
                         returned.push(timeline.id.clone());

@@ -26,6 +26,7 @@ struct Site {
     is_full: bool,
     /// The earlier archivers had another place, or still run.
     is_elsewhere: bool,
+    boot: u64,
 }
 
 struct Archiver {
@@ -43,7 +44,7 @@ impl Site {
         let id = TimelineId { cluster: 1, name: format!("{:020}-{}", self.time(offset).0, self.owners.len()) };
         self.owners.insert(id.clone(), cluster);
         let lineage = self.lineage(cluster).map(|it| it.to_string()).unwrap_or_default();
-        let record = Record { heartbeat: HOUR as u64, lineage, ..Record::default() };
+        let record = Record { heartbeat: HOUR as u64, lineage, boot: self.boot, ..Record::default() };
         let mut archiver = Archiver { id, cluster, given, offset, record, chunks: 0 };
         self.review(&mut archiver);
         archiver
@@ -87,7 +88,14 @@ impl Site {
             is_restart: &|_| !self.is_elsewhere,
             is_full: self.is_full,
         };
-        let expiry = observer.review(&mut self.catalog, &mut archiver.record);
+        // As at a real location, the records of continued timelines are not read.
+        let (mut read, heads) = (self.catalog.clone(), self.catalog.heads());
+        read.timelines
+            .values_mut()
+            .filter(|it| heads.iter().all(|head| head.id != it.id))
+            .for_each(|it| it.record = None);
+        let expiry = observer.review(&mut read, &mut archiver.record);
+        self.catalog.assume(&archiver.id, now, &archiver.record);
         self.catalog.timelines.retain(|id, _| expiry.0.get(id) != Some(&Expired::All));
         let names = self.catalog.timelines.values().flat_map(Timeline::objects).map(|(name, _)| name);
         for name in names.filter(|name| expiry.covers(name)).collect::<Vec<_>>() {
@@ -291,4 +299,36 @@ fn a_copy_cannot_shorten_what_it_has_adopted() {
     site.is_elsewhere = true;
     site.run(10, &mut [&mut copy]);
     assert_eq!((site.oldest(1), site.catalog.timelines.len()), (1, 2));
+}
+
+#[test]
+fn an_exact_clone_shortens_nothing_of_its_stopped_original() {
+    for (first, is_full) in [(hours(2), false), (hours(2), true), (None, false), (None, true)] {
+        let mut site = Site::default();
+        site.session(1, Some(Retain::Forever), 0, 10);
+        (site.boot, site.is_full) = (1, is_full);
+        [first, hours(2), hours(1)].into_iter().for_each(|given| site.session(1, given, 0, 10));
+        assert_eq!((site.oldest(1), site.catalog.timelines.len()), (1, 2), "{first:?}, {is_full}");
+    }
+}
+
+#[test]
+fn an_unchanged_retention_reaches_across_reboots() {
+    let mut site = Site::default();
+    for boot in 0..3 {
+        site.boot = boot;
+        site.session(1, hours(4), 0, 10);
+    }
+    assert_eq!((site.oldest(1), site.catalog.timelines.len()), (25, 1));
+}
+
+#[test]
+fn of_three_archivers_a_changed_flag_applies_to_the_one_that_keeps_least() {
+    let mut site = Site::default();
+    let mut archivers = [Some(Retain::Forever), hours(100), hours(50)].map(|given| site.start(1, given, 0));
+    let ids = archivers.each_ref().map(|it| it.id.clone());
+    site.run(10, &mut archivers.each_mut());
+    archivers.into_iter().for_each(|archiver| site.stop(archiver));
+    site.session(1, hours(2), 0, 10);
+    assert_eq!(ids.map(|id| site.catalog.timelines.contains_key(&id)), [true, true, false]);
 }

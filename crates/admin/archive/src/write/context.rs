@@ -75,6 +75,8 @@ pub enum Event {
     Expired { objects: u64 },
     /// Retention has failed, and is repeated later.
     RetentionFailed { error: String },
+    /// Nothing has failed, but the operator must decide something.
+    Asking { question: String },
     /// The archiver has stopped. This revision can be restored.
     Stopped { revision: i64 },
 }

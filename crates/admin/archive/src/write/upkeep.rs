@@ -1,7 +1,9 @@
 //! Keeps the record of a timeline, applies retention, writes indexes, and notices objects that someone else has deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::time::{Duration, UNIX_EPOCH};
 
 use backoff::Backoff;
 use prost::Message;
@@ -57,7 +59,7 @@ impl Upkeep<'_> {
         let host = XxHash3_64::oneshot(rustix::system::uname().nodename().to_bytes());
         let place = endpoints.into_iter().fold(host, |hash, it| XxHash3_64::oneshot_with_seed(hash, it.as_bytes()));
         let heartbeat = (context.settings.interval * HEARTBEAT_INTERVALS).as_millis() as u64;
-        let record = Record { heartbeat, place, pid: std::process::id(), ..Record::default() };
+        let record = Record { heartbeat, place, pid: std::process::id(), boot: boot(), ..Record::default() };
         Upkeep {
             context,
             record,
@@ -83,9 +85,13 @@ impl Upkeep<'_> {
             let is_done = result.is_ok() && self.stored.as_ref() == Some(&self.record);
             retry = if is_done { Duration::ZERO } else { Backoff { min, max }.after(retry) };
             pause = if is_done { max } else { retry };
-            match result.err().map(|error| error.to_string()).or_else(|| self.question.clone()) {
-                None => context.recover(Source::Retention),
-                Some(error) => {
+            match (result.err().map(|error| error.to_string()), self.question.clone()) {
+                (None, None) => context.recover(Source::Retention),
+                (None, Some(question)) => {
+                    context.fail(Source::Retention, &question);
+                    context.report(Event::Asking { question });
+                }
+                (Some(error), _) => {
                     context.fail(Source::Retention, &error);
                     context.report(Event::RetentionFailed { error });
                 }
@@ -231,6 +237,15 @@ fn question(observer: &Observer<'_>, catalog: &Catalog, record: &Record) -> Opti
     Some(format!(
         "expired histories remain, because they may be of another cluster: run `etcdutl archive prune LOCATION{flags}`"
     ))
+}
+
+/// See [`Record::boot`]. Containers share the kernel's id, but each has its own root directory.
+fn boot() -> u64 {
+    let (Ok(kernel), Ok(root)) = (fs::read("/proc/sys/kernel/random/boot_id"), fs::metadata("/")) else {
+        return crate::name::random();
+    };
+    let created = root.created().ok().and_then(|it| it.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    XxHash3_64::oneshot_with_seed(root.ino() ^ created.as_nanos() as u64, &kernel)
 }
 
 /// Whether another process has this id. In a container, each archiver gets the same.

@@ -166,6 +166,7 @@ fn report(event: Event, started: &[(&str, Value)], progress: &mut Option<Progres
         }
         Event::Expired { objects } => log::info("removed expired objects", [("objects", objects.into())]),
         Event::RetentionFailed { error } => log::line("warn", "cannot remove expired objects", &[("error", &error)]),
+        Event::Asking { question } => log::line("warn", "the archive needs a decision", &[("advice", &question)]),
         Event::Stopped { revision } => log::info("stopped", [("revision", revision.into())]),
     }
 }
