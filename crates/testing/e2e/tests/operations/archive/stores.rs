@@ -70,7 +70,7 @@ async fn a_restore_outlasts_an_overloaded_store_and_warns() {
 #[tokio::test]
 async fn the_timeout_of_requests_is_obeyed() {
     let (mock, archive) = Mock::start("s3").await;
-    mock.state().quirk = Quirk::Holds("GET");
+    mock.state().held.send_replace(Some("GET"));
     let ran = archive.shell("AWS_TIMEOUT=50ms AWS_READ_TIMEOUT=1h etcdutl archive list $ARCHIVE").await;
     ran.expect(1, &["timed out after 50ms"]);
 }
@@ -95,14 +95,14 @@ async fn missing_keys_and_forbidden_http_are_refused_before_any_request() {
 async fn the_writes_during_a_slow_upload_share_a_chunk() {
     let ((cluster, client), (mock, archive)) = (single(our_program()).await, Mock::start("s3").await);
     let mut archiver = archive.start(&endpoints(&cluster), FAST).await;
-    mock.state().quirk = Quirk::Holds("PUT");
+    mock.state().held.send_replace(Some("PUT"));
     let before = mock.count("-changes-");
     for _ in 0..30 {
         put(&client, "k", "v").await;
         // Each write has an interval of its own.
         tokio::time::sleep(Duration::from_millis(25)).await;
     }
-    mock.state().quirk = Quirk::None;
+    mock.state().held.send_replace(None);
     archiver.stop().await;
 
     let chunks = mock.count("-changes-") - before;

@@ -11,9 +11,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
-use testkit::{POLL, TIMEOUT};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 
 /// How the store departs from a plain bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -27,8 +26,6 @@ pub enum Quirk {
     WebPage,
     DemandsChecksum,
     DeniesDeletes,
-    /// Requests with this method wait until the quirk ends.
-    Holds(&'static str),
     /// So many more reads of a snapshot's part fail.
     SlowDown(usize),
 }
@@ -37,6 +34,8 @@ pub enum Quirk {
 pub struct State {
     pub objects: BTreeMap<String, Bytes>,
     pub quirk: Quirk,
+    /// Requests with this method wait until it changes.
+    pub held: watch::Sender<Option<&'static str>>,
     pub page_size: usize,
     pub requests: Vec<Parts>,
     /// The number of listed pages with an object. That of empty ones depends on timing.
@@ -79,18 +78,12 @@ impl Mock {
         self.state().objects.keys().filter(|key| key.contains(text)).count()
     }
 
-    fn holds(&self, method: &str) -> bool {
-        matches!(self.state().quirk, Quirk::Holds(held) if held == method)
-    }
-
     async fn serve(self, request: Request<Incoming>) -> hyper::Result<Response<Full<Bytes>>> {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         self.state().requests.push(head.clone());
-        let began = Instant::now();
-        while self.holds(head.method.as_str()) && began.elapsed() < TIMEOUT {
-            tokio::time::sleep(POLL).await;
-        }
+        let mut held = self.state().held.subscribe();
+        drop(held.wait_for(|held| *held != Some(head.method.as_str())).await);
         let (status, body) = self.state().answer(&head, body);
         let response = Response::builder().status(status).header("content-length", body.len()).header("etag", "\"1\"");
         Ok(response.header("last-modified", "Thu, 01 Jan 2026 00:00:00 GMT").body(Full::new(body)).expect("a response"))
