@@ -98,8 +98,12 @@ fn text(salvaged: &Salvaged, output: &Path) -> String {
 /// How to restore a snapshot that was written.
 pub fn next_step(output: &Path, bump_revision: Option<u64>) -> String {
     let bump = bump_revision.map(|bump| format!(" --bump-revision {bump} --mark-compacted")).unwrap_or_default();
+    let again = bump_revision.map_or("", |_| {
+        "If this data has been restored before, clients may have seen revisions beyond the bump below. Then choose a \
+         larger one, or use `etcdutl cluster restore`. "
+    });
     format!(
-        "Wrote {}. Restore it on every member, and add that member's --name, --initial-cluster and \
+        "Wrote {}. {again}Restore it on every member, and add that member's --name, --initial-cluster and \
          --initial-advertise-peer-urls, an empty --data-dir, and one new --initial-cluster-token for all. Put \
          that token into their configuration too:\n  \
          etcdutl snapshot restore {}{bump}",
