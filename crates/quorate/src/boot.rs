@@ -19,6 +19,7 @@ mod refusals;
 mod rejoin;
 mod repair;
 mod repair_log;
+pub mod restored;
 #[cfg(test)]
 mod tests;
 mod tuning;

@@ -1,9 +1,10 @@
-//! Refuses to begin an empty cluster beside its own backup.
+//! Refuses to begin a cluster a second time, beside the backup of the first.
 //!
 //! After the loss of a site, the folders of `etcdutl cluster init` are often all that is left. Started as they are, they
-//! would serve an empty store with the old certificates, and clients would take that for the truth.
+//! would serve an empty store with the old certificates, and clients would take that for the truth. Those of
+//! `cluster restore` would likewise return to the state of that restore.
 
-use archive::{Credentials, Location};
+use archive::{Credentials, Location, Parent};
 use config::Config;
 use quorate::program::archiver_pair;
 use std::path::Path;
@@ -12,8 +13,20 @@ use syntax::shell_word;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+pub(crate) async fn check_empty(config: &Config, cluster_id: u64) -> Result<(), String> {
+    check(config, cluster_id, "has no data and would begin an empty cluster").await
+}
+
+/// Only the token of `cluster restore` is meant for one use. With another one, the operator may be going back on purpose.
+pub(crate) async fn check_restored(config: &Config, cluster_id: u64) -> Result<(), String> {
+    match Parent::of(&config.initial_cluster_token) {
+        Some(_) => check(config, cluster_id, "would begin again with the data of an earlier restore").await,
+        None => Ok(()),
+    }
+}
+
 /// A store that cannot be read only causes a warning. A new cluster must not depend on its backup.
-pub(crate) async fn check(config: &Config, cluster_id: u64) -> Result<(), String> {
+async fn check(config: &Config, cluster_id: u64, start: &str) -> Result<(), String> {
     // Other configurations keep etcd's behaviour.
     let applies = archiver_pair(config).is_some() && !config.begin_anew;
     let Some(location) = config.archive_location.as_ref().filter(|_| applies) else { return Ok(()) };
@@ -21,20 +34,16 @@ pub(crate) async fn check(config: &Config, cluster_id: u64) -> Result<(), String
         Ok(Ok(..=1)) => return Ok(()),
         Ok(Ok(revision)) => {
             return Err(format!(
-                "this member has no data and would begin an empty cluster, but the archive has this cluster up to revision \
-                 {revision}. If other members still have their data, start them first. Otherwise run `etcdutl cluster \
-                 restore {} --admin ADMIN --output DIR`. To begin empty, set `begin-anew: true` for this start",
+                "this member {start}, but the archive has this cluster up to revision {revision}. If other members still \
+                 have their data, start them first. Otherwise run `etcdutl cluster restore {} --admin ADMIN --output \
+                 DIR`. To begin all the same, set `begin-anew: true` for this start",
                 shell_word(location)
             ));
         }
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("it has not answered within {} s", TIMEOUT.as_secs()),
     };
-    tracing::warn!(
-        location,
-        error,
-        "cannot check whether the archive has data of this cluster; beginning an empty one"
-    );
+    tracing::warn!(location, error, "cannot check whether the archive has data of this cluster; starting all the same");
     Ok(())
 }
 

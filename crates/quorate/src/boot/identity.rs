@@ -151,8 +151,7 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     let others: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
     let versions = refuse_old_etcd(dialer, others.iter().collect());
     let ((), survey) = try_join(versions, Survey::take(dialer, &others).map(Ok)).await?;
-    let lists = survey.lists.iter().filter(|(_, list)| list.id == cluster_id);
-    let begins_cluster = lists.flat_map(|(_, list)| &list.members).all(|member| member.client_urls.is_empty());
+    let begins_cluster = !survey.has_begun(cluster_id);
     if let Some(plan) = rejoin::instead_of_bootstrap(config, dialer, (me, cluster_id), &others, survey).await? {
         return Ok(plan);
     }

@@ -113,8 +113,10 @@ async fn run_member(
     };
     let Booted { lock, disk, opened, mut settings, is_initialized, first_start, join_members } = booted;
     held.lock = Some(lock);
-    if request.borrow().is_some() {
-        return Ok(());
+    tokio::select! {
+        biased;
+        _ = requested(request) => return Ok(()),
+        checked = opening::check_restore(config, &**host, &secure.dialer, &opened) => checked?,
     }
     let Listeners { files: _files, peers: peer_listeners, grpc, http, metrics: metrics_listeners } = listeners;
     // Without the gateway, operators expect that an HTTP port gives no access to data.

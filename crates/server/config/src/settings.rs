@@ -128,7 +128,7 @@ pub struct Config {
     pub archive_location: Option<String>,
     /// Further arguments of `etcdctl archive run`.
     pub archive_args: Vec<String>,
-    /// Begin an empty cluster although the archive has data of a cluster with the same id.
+    /// Begin empty, or with the data of an earlier restore, although the archive has data of a cluster with the same id.
     pub begin_anew: bool,
     /// Import or join although etcd has keys of API version 2.
     pub discard_v2_keys: bool,

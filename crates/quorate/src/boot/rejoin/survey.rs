@@ -17,6 +17,12 @@ pub struct Survey {
 }
 
 impl Survey {
+    /// Whether a peer lists a member that has served in this cluster.
+    pub fn has_begun(&self, cluster_id: u64) -> bool {
+        let lists = self.lists.iter().filter(|(_, list)| list.id == cluster_id);
+        lists.flat_map(|(_, list)| &list.members).any(|member| !member.client_urls.is_empty())
+    }
+
     /// Asks all `urls` at once.
     pub async fn take(dialer: &Dialer, urls: &[String]) -> Survey {
         let responses = join_all(urls.iter().map(|url| peer::fetch_cluster(dialer, url, PEER_TIMEOUT))).await;

@@ -385,7 +385,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "torn-tail-timeout", Duration, "30s", "How long a member whose last write was torn by a crash waits for its peers to show that no acknowledged write is lost."),
     works(Features, "archive-location", Text, "", "Back up continuously to this directory or bucket (s3://, gs:// or az://). One member at a time runs 'etcdctl archive run'; give all the same value."),
     works(Features, "archive-args", List, "", "Comma-separated list of further arguments of 'etcdctl archive run', such as --retain=30d."),
-    works(Features, "begin-anew", Bool, "false", "Begin an empty cluster although --archive-location has data of this cluster. Only a member with --issuer-file, as after 'etcdutl cluster init', checks that."),
+    works(Features, "begin-anew", Bool, "false", "Begin empty, or with the data of an earlier restore, although --archive-location has data of this cluster. Only a member with --issuer-file, as after 'etcdutl cluster init', checks that."),
     works(Features, "discard-v2-keys", Bool, "false", "Import or join although etcd has keys of API version 2. Only keys copied with 'etcdctl copy-v2' are kept."),
     works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when space is available again. Set to false to disarm it with 'etcdctl alarm disarm'."),
     works(Features, "auto-repair", Bool, "true", "At the start, repair a damaged log from the other log or from a peer. Set to false to refuse the start instead."),

@@ -119,3 +119,30 @@ async fn an_initial_member_that_starts_late_or_has_lost_its_data_joins_despite_t
         damage::wipe(&setup.cluster.members[2].data);
     }
 }
+
+#[tokio::test]
+async fn restored_folders_begin_only_once_but_a_member_may_start_late() {
+    let mut setup = start("restore-once", 3).await;
+    expect_archived(&setup).await;
+    setup.cluster.kill_all();
+    setup.page.run("mv cluster old; etcdutl cluster restore backup --admin old/admin --output cluster --yes").await;
+    let install = async |setup: &mut Setup| {
+        setup.cluster.kill_all();
+        setup.page.run("rm -r hosts/*").await;
+        (0..3).for_each(|number| setup.install(number));
+    };
+    install(&mut setup).await;
+    setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
+    expect_archived(&setup).await;
+    setup.cluster.members[2].start();
+    until("it has the key", async || setup.cluster.members[2].client().kv().get("key").await.ok()?).await;
+    setup.cluster.kill_all();
+    setup.start_all().await;
+
+    install(&mut setup).await;
+    for part in ["the data of an earlier restore", "etcdutl cluster restore"] {
+        setup.refused(&format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display()), part).await;
+    }
+    (0..3).for_each(|number| setup.configure(number, "begin-anew: true\n"));
+    setup.start_all().await;
+}
