@@ -26,7 +26,7 @@ pub enum Task {
     },
     /// Writes the generated pages of the manual, formats the code and fixes simple lints
     Fix,
-    /// Writes the manual's pages of flags, commands and metrics
+    /// Writes the manual's pages of flags, commands and metrics, and the figures of its limits
     Reference,
     /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,

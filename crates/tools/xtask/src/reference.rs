@@ -1,8 +1,12 @@
 //! Renders the manual's pages of flags and commands from `deploy/commands.json`, and that of metrics from the source.
 //!
 //! A test keeps that file equal to the programs. This module only formats their help, and never rewords it.
+//! The pages of limits, findings and errors are prose: [`figures`] writes their numbers, and [`quotes`] checks them.
 
+mod figures;
 mod metrics;
+mod quotes;
+mod source;
 
 use crate::shell;
 use anyhow::{Context, Result};
@@ -48,8 +52,8 @@ const METRICS_INTRODUCTION: &str = "\
 *`cargo x reference` generates this page from the declarations of the metrics in the source.*
 
 A member serves its metrics at `/metrics`, and the gRPC proxy serves its own at `/proxy/metrics`.
-[Monitor a cluster](../guides/monitoring.md) sets up alerts and a dashboard for them. The archiver has
-[other metrics](archive.md#metrics).
+[Monitor a cluster](../guides/monitoring.md) sets up alerts and a dashboard for them. The archiver
+[serves its own](archive.md#metrics) too.
 
 A metric with labels may be absent until its first event, and those of TLS and the audit log need these features.
 `grpc_server_handling_seconds` needs `--metrics=extensive`.
@@ -58,14 +62,15 @@ The metrics that etcd also has keep its descriptions. In these, the backend or d
 [A few measure something else](../internals/differences.md#metrics) than in etcd. `etcd_server_version` has the version
 of the compatible etcd, and `quorate_build_info` has that of Quorate.";
 
-/// The title of each section, and the prefixes of its metrics.
-const METRIC_SECTIONS: [(&str, &[&str]); 7] = [
+/// The title of each section, and the prefixes of its metrics. The longest matching prefix decides.
+const METRIC_SECTIONS: [(&str, &[&str]); 8] = [
     ("Metrics that etcd lacks", &["quorate_"]),
     ("Members and consensus", &["etcd_server_", "etcd_cluster_"]),
     ("Keys and disks", &["etcd_mvcc_", "etcd_disk_", "etcd_snap_"]),
     ("Network and calls", &["etcd_network_", "grpc_"]),
     ("Details for debugging", &["etcd_debugging_"]),
     ("The gRPC proxy", &["etcd_grpc_proxy_"]),
+    ("The archiver", &["quorate_archive_"]),
     ("The process", &[""]),
 ];
 
@@ -77,37 +82,38 @@ pub fn write() -> Result<()> {
     Ok(())
 }
 
-/// Adds each page that is missing or outdated to `problems`.
+/// Adds each page that is missing or outdated, and each wrong quotation, to `problems`.
 pub fn check(problems: &mut Vec<String>) -> Result<()> {
     for (path, text) in pages()? {
         if !fs::read_to_string(shell::root().join(path)).is_ok_and(|stored| stored == text) {
             problems.push(format!(
-                "{path} is outdated: run `cargo x reference`. To change its text, edit the program's help"
+                "{path} is outdated: run `cargo x reference`. To change what it generates, edit the code"
             ));
         }
     }
-    Ok(())
+    quotes::check(problems)
 }
 
 /// The path and the text of each page.
 fn pages() -> Result<Vec<(&'static str, String)>> {
-    let json = fs::read_to_string(shell::root().join(SOURCE)).with_context(|| format!("cannot read {SOURCE}"))?;
+    let json = source::read(SOURCE)?;
     let programs: Vec<Value> = serde_json::from_str(&json).with_context(|| format!("cannot parse {SOURCE}"))?;
     let render = |page: &Page| {
         let program = programs.iter().find(|program| program["name"] == page.program);
         Ok((page.path, render(page, program.with_context(|| format!("{SOURCE} has no program {}", page.program))?)))
     };
     let metrics = ("docs/reference/metrics.md", metrics_page(&metrics::all()?));
-    PAGES.iter().map(render).chain([Ok(metrics)]).collect()
+    PAGES.iter().map(render).chain([Ok(metrics)]).chain(figures::pages()?.into_iter().map(Ok)).collect()
 }
 
 fn metrics_page(metrics: &[metrics::Metric]) -> String {
     let mut sections = METRIC_SECTIONS
         .map(|(title, _)| format!("## {title}\n\n| metric | type | labels | meaning |\n|---|---|---|---|"));
     for metric in metrics {
-        let section = METRIC_SECTIONS
-            .iter()
-            .position(|(_, prefixes)| prefixes.iter().any(|prefix| metric.name.starts_with(prefix)));
+        let section = (0..sections.len()).max_by_key(|index| {
+            let prefixes = METRIC_SECTIONS[*index].1.iter();
+            prefixes.filter(|prefix| metric.name.starts_with(**prefix)).map(|prefix| prefix.len()).max()
+        });
         let labels: Vec<_> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
         sections[section.expect("the last section accepts every name")] +=
             &row(&[&format!("`{}`", metric.name), metric.kind, &labels.join(", "), &escape(&metric.help)]);

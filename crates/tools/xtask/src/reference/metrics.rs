@@ -3,6 +3,7 @@
 //! A running member cannot list its metrics, because many appear only with a flag or after an event. A name that looks
 //! like a metric must never be skipped: a declaration of an unknown form is an error.
 
+use super::source::{self, string};
 use crate::shell;
 use anyhow::{Context, Result, bail, ensure};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
@@ -12,6 +13,9 @@ use std::process::Command;
 
 const PREFIXES: [&str; 6] = ["quorate_", "etcd_", "grpc_server_", "promhttp_", "process_", "os_"];
 
+/// The archiver has a registry of its own, and declares its metrics in another form.
+const ARCHIVER: &str = "crates/admin/archive/src/write/metrics.rs";
+
 #[derive(Debug, PartialEq)]
 pub struct Metric {
     pub name: String,
@@ -20,12 +24,13 @@ pub struct Metric {
     pub help: String,
 }
 
-/// The metrics of a member and of the gRPC proxy, ordered by name. The archiver has a registry of its own.
+/// The metrics of a member, of the gRPC proxy and of the archiver, ordered by name.
 pub fn all() -> Result<Vec<Metric>> {
     let mut grep = Command::new("grep");
     grep.current_dir(shell::root()).args(["-rlE", "--include=*.rs", "prometheus::|telemetry::metrics|REGISTRY"]);
     grep.args(["tests", "testing", "tools"].map(|folder| format!("--exclude-dir={folder}"))).arg("crates");
-    let mut metrics = Vec::new();
+    let mut metrics =
+        of_archiver(&source::read(ARCHIVER)?).with_context(|| format!("cannot list the metrics of {ARCHIVER}"))?;
     for path in shell::stdout(grep)?.lines() {
         let source = fs::read_to_string(shell::root().join(path))?;
         metrics.extend(declared(&source).with_context(|| format!("cannot list the metrics of {path}"))?);
@@ -35,8 +40,29 @@ pub fn all() -> Result<Vec<Metric>> {
 }
 
 fn declared(source: &str) -> Result<Vec<Metric>> {
-    let code = source.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    scan(code.parse().ok().context("the file is not valid Rust")?, "", &mut BTreeMap::new())
+    scan(source::parse(source)?, "", &mut BTreeMap::new())
+}
+
+/// Reads calls of the form `(name, help)`. After `opts`, the next statement has the type and the labels.
+fn of_archiver(source: &str) -> Result<Vec<Metric>> {
+    let tokens = source::tokens(source)?;
+    let prefix = tokens.iter().find_map(|token| token.strip_prefix('"')?.strip_suffix("_{name}\""));
+    let prefix = prefix.context("the names have no common prefix")?;
+    let mut metrics = Vec::new();
+    for (index, call) in tokens.windows(4).enumerate() {
+        let is_call = call[0].starts_with(char::is_alphabetic) && call[2] == ",";
+        let Some(name) = string(&call[1]).filter(|_| is_call) else { continue };
+        let help = string(&call[3]).with_context(|| format!("the help of {name} is not a string literal"))?;
+        let next = tokens[index..].split(|token| token == ";").nth(1).filter(|_| call[0] == "opts").unwrap_or_default();
+        let kind = match next.iter().find(|token| token.ends_with("Vec")).unwrap_or(&call[0]).as_str() {
+            "counter" | "IntCounterVec" => "counter",
+            "gauge" | "seconds" | "IntGaugeVec" => "gauge",
+            other => bail!("the type of {name} is unknown: add `{other}` to {}", file!()),
+        };
+        let labels = next.iter().filter_map(string).collect();
+        metrics.push(Metric { name: format!("{prefix}_{name}"), kind, labels, help });
+    }
+    Ok(metrics)
 }
 
 /// Reads calls and tuples of the form `(name, help, &labels, ..)`, where the labels are optional.
@@ -96,11 +122,6 @@ fn is_name(text: &str) -> bool {
         && text.chars().all(|letter| letter == '_' || letter.is_ascii_alphanumeric())
 }
 
-/// The value of a string literal. Apart from continued lines, JSON has the same common escapes.
-fn string(token: &TokenTree) -> Option<String> {
-    serde_json::from_str(&token.to_string().split("\\\n").map(str::trim_start).collect::<String>()).ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -111,6 +132,15 @@ mod tests {
         let labels = vec!["a".into(), "b".into()];
         let expected = Metric { name: "etcd_x".into(), kind: "gauge", labels, help: "One line".into() };
         assert_eq!(declared(source).unwrap(), [expected]);
+    }
+
+    #[test]
+    fn the_archiver_declares_labels_in_the_next_statement() {
+        let source = r#"format!("p_{name}"); let x = opts("x", "Help"); IntCounterVec::new(x, &["a", "b"]);"#;
+        let labels = vec!["a".into(), "b".into()];
+        let expected = Metric { name: "p_x".into(), kind: "counter", labels, help: "Help".into() };
+        assert_eq!(of_archiver(source).unwrap(), [expected]);
+        assert!(of_archiver(&source.replace("IntCounter", "Histogram")).is_err());
     }
 
     #[test]
