@@ -116,11 +116,7 @@ impl Host for Program {
     fn begin(&self, _config: &Config) {}
 
     fn check_bootstrap<'a>(&self, config: &'a Config, cluster_id: u64) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(archiver::bootstrap::check_empty(config, cluster_id))
-    }
-
-    fn check_restore<'a>(&self, config: &'a Config, cluster_id: u64) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(archiver::bootstrap::check_restored(config, cluster_id))
+        Box::pin(archiver::bootstrap::check(config, cluster_id))
     }
 
     fn opened(&self) {

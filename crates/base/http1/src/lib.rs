@@ -1,11 +1,14 @@
 //! The client side of an HTTP/1 connection. The caller dials, sets the limits, and decides whether to retry.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
+use hyper::client::conn::http1::Builder;
 pub use hyper::client::conn::http1::SendRequest;
+use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
@@ -42,6 +45,23 @@ where
     let mut task = JoinSet::new();
     task.spawn(async move { connection.await.unwrap_or_else(on_error) });
     Ok((sender, Driver(task)))
+}
+
+/// Sends a `CONNECT` request to a proxy. After a success, the stream is a tunnel, in which the client must speak first.
+///
+/// # Errors
+/// If there is no valid response.
+pub async fn tunnel(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    request: Request<String>,
+) -> Result<StatusCode, hyper::Error> {
+    let (mut sender, connection) = Builder::new().title_case_headers(true).handshake(TokioIo::new(stream)).await?;
+    let mut response = pin!(sender.send_request(request));
+    let response = tokio::select! {
+        response = &mut response => response,
+        _ = connection.without_shutdown() => response.await,
+    };
+    Ok(response?.status())
 }
 
 /// Why a body was not read.

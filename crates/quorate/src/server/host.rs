@@ -42,11 +42,6 @@ pub trait Host: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// The member has restored data that it has not used yet. An error is the reason why that must not begin a cluster.
-    fn check_restore<'a>(&self, _config: &'a Config, _cluster_id: u64) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async { Ok(()) })
-    }
-
     /// The data is loaded. From now on, the member should be shut down gracefully.
     fn opened(&self) {}
 

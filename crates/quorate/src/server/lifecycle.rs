@@ -113,10 +113,8 @@ async fn run_member(
     };
     let Booted { lock, disk, opened, mut settings, is_initialized, first_start, join_members } = booted;
     held.lock = Some(lock);
-    tokio::select! {
-        biased;
-        _ = requested(request) => return Ok(()),
-        checked = opening::check_restore(config, &**host, &secure.dialer, &opened) => checked?,
+    if request.borrow().is_some() {
+        return Ok(());
     }
     let Listeners { files: _files, peers: peer_listeners, grpc, http, metrics: metrics_listeners } = listeners;
     // Without the gateway, operators expect that an HTTP port gives no access to data.

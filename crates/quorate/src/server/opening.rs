@@ -1,14 +1,11 @@
 //! Binds the ports and opens the data of a member. If that finds damage, the data is repaired and opened again.
 
-use super::host::Host;
 use super::lifecycle_log;
 use crate::StartError;
 use crate::bind::{self, Bound};
 use crate::boot::{self, Booted, Plan};
 use crate::seed::seed;
 use config::{Config, InitialCluster};
-use disk::OsDisk;
-use member::boot::Opened;
 use net::Dialer;
 use syntax::url;
 
@@ -42,23 +39,6 @@ pub(super) async fn open(
         opened = attempt(config, dialer, plan).await;
     }
     opened
-}
-
-/// Lets the host refuse restored data that would begin a cluster. The peers are asked last, because those that start at the
-/// same time have bound their ports, and do not answer yet.
-pub(super) async fn check_restore(
-    config: &Config,
-    host: &dyn Host,
-    dialer: &Dialer,
-    opened: &Opened<OsDisk>,
-) -> Result<(), StartError> {
-    if boot::restored::is_unused(opened)
-        && let Err(reason) = host.check_restore(config, opened.identity.cluster_id).await
-        && !boot::restored::joins(dialer, opened).await
-    {
-        return Err(boot::refused(config, reason));
-    }
-    Ok(())
 }
 
 async fn attempt(

@@ -4,12 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hyper::Uri;
+use hyper::header::{HOST, PROXY_AUTHORIZATION};
+use hyper::{Request, Uri};
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use quorate_client::Tls;
 use quorate_client::internal::Connector;
 use socket::Socket;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -17,8 +17,6 @@ use super::variables::Variables;
 use crate::Error;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The limit of a proxy's response.
-const HEAD_BYTES_MAX: usize = 16 << 10;
 
 pub struct Dialer {
     tls: Tls,
@@ -62,16 +60,10 @@ async fn tunnel(proxy: &Intercept, target: &str) -> io::Result<TcpStream> {
     };
     let mut stream = TcpStream::connect(format!("{host}:{}", proxy.uri().port_u16().unwrap_or(80))).await?;
     stream.set_nodelay(true)?;
-    let login = proxy.basic_auth().and_then(|value| value.to_str().ok());
-    let login = login.map(|value| format!("Proxy-Authorization: {value}\r\n")).unwrap_or_default();
-    stream.write_all(format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{login}\r\n").as_bytes()).await?;
-    // Single bytes, because what follows the response belongs to TLS.
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") && head.len() < HEAD_BYTES_MAX {
-        head.push(stream.read_u8().await?);
-    }
-    match String::from_utf8_lossy(&head).lines().next().and_then(|line| line.split_once(' ')).unwrap_or_default() {
-        (_, status) if status.starts_with('2') => Ok(stream),
-        (_, status) => Err(io::Error::other(format!("it answers with {status:?}"))),
+    let mut request = Request::connect(target).header(HOST, target).body(String::new()).map_err(io::Error::other)?;
+    request.headers_mut().extend(proxy.basic_auth().map(|login| (PROXY_AUTHORIZATION, login.clone())));
+    match http1::tunnel(&mut stream, request).await.map_err(io::Error::other)? {
+        status if status.is_success() => Ok(stream),
+        status => Err(io::Error::other(format!("it answers with {status}"))),
     }
 }
