@@ -23,6 +23,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 pub use self::bucket::Credentials;
 use self::bucket::{Bucket, Service};
 pub(crate) use self::listing::{Entry, Indexes};
+pub use self::mounts::check_mounted;
 use crate::name::{Name, ROOT, TimelineId};
 use crate::scratch::blocking;
 use crate::{Error, Report};
@@ -153,7 +154,7 @@ fn key(name: &Name) -> Key {
 
 /// Creates a directory that only its owner can read, unless it exists.
 fn create_private(path: &Path) -> Result<(), Error> {
-    mounts::check(path).map_err(Error::file("write to", path))?;
+    check_mounted(path)?;
     let parent = || fs::File::open(path.join(".."))?.sync_all();
     match DirBuilder::new().mode(0o700).create(path) {
         Ok(()) => {

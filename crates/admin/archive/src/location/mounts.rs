@@ -3,26 +3,44 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// Fails if `/etc/fstab` has a mount point at or above `directory`, and nothing is mounted there.
-pub(super) fn check(directory: &Path) -> io::Result<()> {
-    let resolved = |known: &Path| Some(fs::canonicalize(known).ok()?.join(directory.strip_prefix(known).ok()?));
-    let path = directory.ancestors().find_map(resolved).map_or_else(|| std::path::absolute(directory), Ok)?;
-    let listed = |table| fs::read_to_string(table).map(|text| points_above(&text, &path));
-    let is_missing = |point: &PathBuf| listed("/proc/self/mounts").is_ok_and(|mounted| !mounted.contains(point));
-    match listed("/etc/fstab").unwrap_or_default().into_iter().find(is_missing) {
-        Some(point) => Err(io::Error::other(format!(
-            "{} is in /etc/fstab, but is not mounted; mount it, or remove that line",
+use crate::Error;
+
+/// Fails if `/etc/fstab` or a mount unit expects a file system at or above `directory`, and none is mounted there.
+pub fn check_mounted(directory: &Path) -> Result<(), Error> {
+    let (Ok(given), Ok(mounts)) = (std::path::absolute(directory), fs::read_to_string("/proc/self/mounts")) else {
+        return Ok(());
+    };
+    let path = resolve(&given);
+    let mounted = points(&mounts).filter(|point| path.starts_with(point)).max().unwrap_or("/".into());
+    // Only the parents of the directory are resolved, because any other mount can hang.
+    let above = expected().into_iter().filter(|point| given.starts_with(point) || path.starts_with(point));
+    match above.map(|point| resolve(&point)).find(|point| path.starts_with(point) && !mounted.starts_with(point)) {
+        Some(point) => Err(Error::file("use the directory", directory)(io::Error::other(format!(
+            "{} is not mounted; mount it, or remove its line in /etc/fstab or its mount unit",
             point.display()
-        ))),
+        )))),
         None => Ok(()),
     }
 }
 
-/// The mount points of a table that contain `path`. The root is omitted, because a chroot does not list it as mounted.
-fn points_above(table: &str, path: &Path) -> Vec<PathBuf> {
+fn expected() -> Vec<PathBuf> {
+    let units = fs::read_dir("/etc/systemd/system").into_iter().flatten().flatten().map(|it| it.path());
+    let units = units.filter(|path| path.extension().is_some_and(|it| it == "mount")).flat_map(fs::read_to_string);
+    let units = units.filter_map(|text| text.lines().find_map(|line| Some(line.trim().strip_prefix("Where=")?.into())));
+    points(&fs::read_to_string("/etc/fstab").unwrap_or_default()).chain(units).collect()
+}
+
+/// Follows the links in the part of a path that exists.
+fn resolve(path: &Path) -> PathBuf {
+    let resolved =
+        |known: &Path| Some(fs::canonicalize(known).ok()?.iter().chain(path.strip_prefix(known).ok()?).collect());
+    path.ancestors().find_map(resolved).unwrap_or_else(|| path.to_owned())
+}
+
+/// The second column of a table of mounts.
+fn points(table: &str) -> impl Iterator<Item = PathBuf> {
     let entries = table.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let points = entries.filter_map(|line| Some(PathBuf::from(line.split_whitespace().nth(1)?.replace(r"\040", " "))));
-    points.filter(|point| point.parent().is_some() && path.starts_with(point)).collect()
+    entries.filter_map(|line| Some(line.split_whitespace().nth(1)?.replace(r"\040", " ").into()))
 }
 
 #[cfg(test)]
@@ -30,8 +48,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_whole_parents_count() {
-        let table = "a / ext4\n #b /mnt nfs\nc none swap\nd /mnt/my nfs\n\ne\t/mnt/my\\040disk/ nfs\nf /mnt/other nfs";
-        assert_eq!(points_above(table, Path::new("/mnt/my disk/etcd")), [Path::new("/mnt/my disk")]);
+    fn a_table_has_comments_and_escaped_spaces() {
+        let table = "a / ext4\n #b /mnt nfs\n\nc\t/mnt/my\\040disk/ nfs";
+        assert_eq!(points(table).collect::<Vec<_>>(), ["/", "/mnt/my disk"].map(Path::new));
     }
 }

@@ -118,6 +118,19 @@ mod privileged {
     }
 
     #[tokio::test]
+    async fn a_mount_point_without_its_mount_is_refused() {
+        let ((cluster, _), mut archive) = (single(our_program()).await, Archive::new());
+        archive.prefix = "unshare --mount".to_owned();
+        let prepare = "mkdir -p real/in; ln -sfT real link; mount -t tmpfs none /etc; mkdir -p /etc/systemd/system";
+        let run = format!("etcdctl --endpoints {} archive run link/in/etcd", endpoints(&cluster));
+        for table in ["echo nfs $PWD/link/in >/etc/fstab", "echo Where=$PWD/real >/etc/systemd/system/backup.mount"] {
+            archive.shell(&format!("sh -ec '{prepare}; {table}; exec {run}'")).await.expect(1, &["is not mounted"]);
+            let mounted = format!("sh -ec '{prepare}; {table}; mount -t tmpfs -o ro none real/in; exec {run}'");
+            archive.shell(&mounted).await.expect(1, &["cannot create the directory"]);
+        }
+    }
+
+    #[tokio::test]
     async fn a_full_buffer_ends_the_timeline() {
         let ((cluster, client), archive) = (single(our_program()).await, Archive::new());
         let buffer = archive.directory.join("buffer");
