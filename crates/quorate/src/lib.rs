@@ -2,7 +2,7 @@
 //!
 //! The member is the same as that of the program `etcd`. It has the same flags, stores the same files, and can share a
 //! cluster with other members of Quorate and of etcd. Clients reach it over the network, for example with the crate
-//! `quorate-client`.
+//! `quorate-client`. **It makes no backup:** it ignores `--archive-location`, so run `etcdctl archive run` beside it.
 //!
 //! # Run a member
 //!
@@ -11,10 +11,10 @@
 //!
 //! ```
 //! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let directory = tempfile::tempdir()?;
 //! use quorate::Server;
 //! use quorate_client::{Client, Config};
 //!
+//! let directory = tempfile::tempdir()?;
 //! // With port 0, the system chooses free ports.
 //! let config = quorate::parse_flags([
 //!     &format!("--data-dir={}", directory.path().display()),
