@@ -19,7 +19,7 @@ mod refusals;
 mod rejoin;
 mod repair;
 mod repair_log;
-pub mod restored;
+mod restored;
 #[cfg(test)]
 mod tests;
 mod tuning;
@@ -131,6 +131,7 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     warn_of_many_learners(config, opened.store.view().roster().members());
     data_dir::claim(config, &disk)?;
     forced::record(config, &disk)?;
+    member::boot::use_restore(&disk).map_err(|fault| unwritable(config, fault))?;
     Ok(Booted {
         lock,
         disk,

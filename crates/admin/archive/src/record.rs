@@ -133,8 +133,7 @@ impl Parent {
         format!("restored-from-{:x}-{}-{:016x}{founder}", self.cluster, self.revision, crate::name::random())
     }
 
-    /// The origin in a token from [`Parent::new_token`].
-    pub fn of(token: &str) -> Option<Parent> {
+    pub(crate) fn of(token: &str) -> Option<Parent> {
         let parts: Vec<&str> = token.strip_prefix("restored-from-")?.split('-').collect();
         let id = |at: usize| u64::from_str_radix(parts.get(at)?, 16).ok();
         Some(Parent { cluster: id(0)?, revision: parts.get(1)?.parse().ok()?, founder: id(3).or(id(0))? })

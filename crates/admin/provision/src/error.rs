@@ -137,6 +137,12 @@ pub enum Warning {
     DataMoved(PathBuf),
     /// This is in a member's old folder, and is not a regular file.
     NotCopied(PathBuf),
+    /// The old folders have no recipient, and an archive reveals only that of the given key.
+    OnlyIdentity,
+    /// The archive has this retention, and the old folders another.
+    OtherRetention(archive::Retain),
+    /// The old folders have this location, which is not the one that is restored.
+    OtherArchive(String),
     /// The cluster does not enforce permissions.
     AuthDisabled,
     /// This prefix ends within a word.
@@ -158,6 +164,15 @@ impl fmt::Display for Warning {
                 path.display()
             ),
             Warning::NotCopied(path) => write!(out, "{} is not copied; add it if the member needs it", path.display()),
+            Warning::OnlyIdentity => out.write_str(
+                "new backups are encrypted only for --identity. Add any other --recipient to archive-args again",
+            ),
+            Warning::OtherRetention(retain) => {
+                write!(out, "the archive has the retention {retain}, but --retain in the old folders will apply")
+            }
+            Warning::OtherArchive(former) => {
+                write!(out, "the old folders name another archive, {former}. Check that they are those of this cluster")
+            }
             Warning::AuthDisabled => out
                 .write_str("authentication is disabled, so every client may do everything; run `etcdctl auth enable`"),
             Warning::OpenPrefix(prefix) => {

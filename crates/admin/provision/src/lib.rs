@@ -28,7 +28,7 @@ pub use admin::Admin;
 pub use error::{Error, Warn, Warning};
 pub use host::{Address, Host, check_name};
 pub use init::{archive_location, init};
-pub use restore::{Backup, Layout, first_revision};
+pub use restore::{Backup, Layout};
 pub use rotate::{Checks, Rotation, Step, rotate};
 pub use texts::STATE_DIRECTORY;
 pub use update::{Renewal, Renewed, renew};

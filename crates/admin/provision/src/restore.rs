@@ -4,12 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use archive::read::Restored;
+use archive::{Credentials, Retain};
 use serde_json::Value;
 
 use crate::admin::{Admin, LIFETIME_DEFAULT, ROOT_USER, endpoints, set_endpoints};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::host::Host;
+use crate::init::archive_location;
 use crate::update::{self, Folder};
 use crate::{settings, texts};
 
@@ -24,24 +27,21 @@ const DROPPED: [&str; 3] = ["wal-dir", "force-new-cluster", "begin-anew"];
 ///
 /// Clients have seen later revisions than the backup, and may have seen those of an earlier restore of which no trace is
 /// left. Only the time orders two such restores, so the revision follows the clock, faster than any cluster writes.
-pub fn first_revision(highest: i64, now: SystemTime) -> Result<i64> {
+fn first_revision(highest: i64, now: SystemTime) -> Result<i64> {
     let time = now.duration_since(UNIX_EPOCH + EPOCH).map_err(|_| Error::Clock)?;
     let revision = time.as_millis() as i64 * REVISIONS_PER_MILLISECOND;
     Ok(if revision > highest { revision } else { highest.saturating_add(offline::BUMP_MARGIN as i64) })
 }
 
-/// What is restored.
+/// What is restored, and how the new cluster is backed up.
 pub struct Backup<'a> {
-    /// The snapshot file.
-    pub snapshot: &'a Path,
-    /// What is added to its revision.
-    pub bump_revision: u64,
+    state: &'a Restored,
     /// A cluster token that was never used. A forgotten member of an earlier cluster then has another cluster id.
-    pub token: String,
-    /// A new location for the archive, from [`archive_location`](crate::archive_location).
-    pub archive: Option<String>,
+    token: String,
+    /// A new location for the archive.
+    archive: Option<String>,
     /// The flags of the archiver. Each is added unless an old folder has its own value.
-    pub archive_args: Vec<String>,
+    archive_args: Vec<String>,
 }
 
 /// The members of the restored cluster, and the old folders from which they take their settings.
@@ -110,13 +110,45 @@ impl<'a> Layout<'a> {
         settings::get(&self.settings()?, "archive-location").map(str::to_owned)
     }
 
-    /// Whether the settings in the old folders contain this text.
-    pub fn has_setting(&self, part: &str) -> bool {
-        self.settings().is_some_and(|text| settings::contain(&text, part))
+    /// The new location of the archive. Without the old folders, that is `source` unless another one is `given`.
+    pub fn new_archive(&self, source: &str, given: Option<&str>) -> Result<Option<String>> {
+        given
+            .or((self.admin.is_none() && !Path::new(source).is_file()).then_some(source))
+            .map(archive_location)
+            .transpose()
     }
 
-    /// Writes all folders, and returns those of the members. If that fails, none is left.
-    pub fn write(&self, backup: &Backup<'_>) -> Result<Vec<PathBuf>> {
+    /// Passes the encryption and the retention of `source` on to the new cluster. `archive` is from [`Layout::new_archive`].
+    pub fn backup<'b>(
+        &self,
+        source: &str,
+        state: &'b Restored,
+        archive: Option<String>,
+        credentials: Credentials,
+        warn: Warn<'_>,
+    ) -> Backup<'b> {
+        let has_setting = |part: &str| self.settings().is_some_and(|text| settings::contain(&text, part));
+        let (retain, flag) = (state.retain, format!("--retain={}", state.retain));
+        if !state.recipients.is_empty() && !has_setting("--recipient") {
+            warn(Warning::OnlyIdentity);
+        }
+        if retain != Retain::Unknown && has_setting("--retain") && !has_setting(&flag) {
+            warn(Warning::OtherRetention(retain));
+        }
+        let own = archive_location(source).ok().filter(|_| !Path::new(source).is_file());
+        if let Some((former, _)) = self.archive().zip(own).filter(|(former, own)| Path::new(former) != Path::new(own)) {
+            warn(Warning::OtherArchive(former));
+        }
+        let is_cloud = credentials == Credentials::Cloud && self.admin.is_none();
+        let mut archive_args: Vec<String> = state.recipients.iter().map(|key| format!("--recipient={key}")).collect();
+        archive_args.extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then_some(flag));
+        archive_args.extend(is_cloud.then(|| "--cloud-credentials".to_owned()));
+        Backup { state, token: state.parent.new_token(), archive, archive_args }
+    }
+
+    /// Writes all folders, and returns those of the members with their revision. If that fails, none is left.
+    pub fn write(&self, backup: &Backup<'_>, snapshot: &Path) -> Result<(Vec<PathBuf>, i64)> {
+        let revision = first_revision(backup.state.highest_revision, SystemTime::now())?;
         files::create_folder(self.output, || {
             let admin = self.write_clients(backup)?;
             let common = admin.common()?;
@@ -131,7 +163,7 @@ impl<'a> Layout<'a> {
                 let folder = self.output.join(&host.name);
                 files::create_directory(&folder)?;
                 offline::restore(&offline::Restore {
-                    snapshot: backup.snapshot.to_owned(),
+                    snapshot: snapshot.to_owned(),
                     data_dir: folder.join("data"),
                     wal_dir: None,
                     name: host.name.clone(),
@@ -139,9 +171,10 @@ impl<'a> Layout<'a> {
                     initial_cluster_token: backup.token.clone(),
                     initial_advertise_peer_urls: peer_urls(text).to_owned(),
                     skip_hash_check: false,
-                    bump_revision: backup.bump_revision,
+                    bump_revision: revision.abs_diff(backup.state.point.revision),
                     lock_timeout: None,
                 })?;
+                files::write(&folder.join("data").join(offline::RESTORED), "", SECRET)?;
                 // With the state `existing`, a folder that has lost its data cannot begin an empty cluster.
                 admin.write_member(&folder, host, &texts::joining(&restored(text, backup), &initial_cluster))?;
                 if let Some((old, text)) = self.former(host) {
@@ -153,7 +186,7 @@ impl<'a> Layout<'a> {
                 }
                 Ok(folder)
             };
-            self.hosts.iter().zip(&texts).map(write).collect()
+            Ok((self.hosts.iter().zip(&texts).map(write).collect::<Result<_>>()?, revision))
         })
     }
 

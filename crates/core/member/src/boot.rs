@@ -103,6 +103,14 @@ pub fn record_forced<D: Disk>(disk: &D, is_forced: bool) -> Result<(), Fault> {
     files::mark(disk, dirs::FORCED, is_forced)
 }
 
+/// Removes the marker of restored data. It must be gone before any peer can see this member run.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn use_restore<D: Disk>(disk: &D) -> Result<(), Fault> {
+    files::mark(disk, dirs::RESTORED, false)
+}
+
 /// Opens the data on `disk`, or creates it. Existing data overrides `identity` and `start`, except for
 /// [`Start::ForceNewCluster`].
 ///

@@ -28,6 +28,8 @@ pub const ROLLED_BACK: &str = "member/rolled-back";
 pub const REMOVED: &str = "member/removed";
 /// The marker of a member whose last start had `--force-new-cluster`.
 pub const FORCED: &str = "member/forced";
+/// The marker of data from `etcdutl cluster restore` that has not been started.
+pub const RESTORED: &str = "member/restored";
 /// The marker of an incomplete repair.
 pub const REPAIRING: &str = "member/repairing";
 /// The marker of a member whose files are being moved aside.

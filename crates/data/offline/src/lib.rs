@@ -46,6 +46,7 @@ pub use hash_kv::hash_kv;
 pub use histories::describe_shared;
 pub use identity::Identity;
 pub use location::{Defects, Location, LockTimeout, incomplete_etcd};
+pub use member::boot::dirs::RESTORED;
 pub use member::migration::{Progress, Rules};
 pub use restore::{Restore, Restored, restore};
 pub use salvage::{BUMP_MARGIN, Salvaged, salvage};

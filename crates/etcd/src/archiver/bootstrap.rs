@@ -4,7 +4,7 @@
 //! would serve an empty store with the old certificates, and clients would take that for the truth. Those of
 //! `cluster restore` would likewise return to the state of that restore.
 
-use archive::{Credentials, Location, Parent};
+use archive::{Credentials, Location};
 use config::Config;
 use quorate::program::archiver_pair;
 use std::path::Path;
@@ -13,20 +13,8 @@ use syntax::shell_word;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) async fn check_empty(config: &Config, cluster_id: u64) -> Result<(), String> {
-    check(config, cluster_id, "has no data and would begin an empty cluster").await
-}
-
-/// Only the token of `cluster restore` is meant for one use. With another one, the operator may be going back on purpose.
-pub(crate) async fn check_restored(config: &Config, cluster_id: u64) -> Result<(), String> {
-    match Parent::of(&config.initial_cluster_token) {
-        Some(_) => check(config, cluster_id, "would begin again with the data of an earlier restore").await,
-        None => Ok(()),
-    }
-}
-
 /// A store that cannot be read only causes a warning. A new cluster must not depend on its backup.
-async fn check(config: &Config, cluster_id: u64, start: &str) -> Result<(), String> {
+pub(crate) async fn check(config: &Config, cluster_id: u64) -> Result<(), String> {
     // Other configurations keep etcd's behaviour.
     let applies = archiver_pair(config).is_some() && !config.begin_anew;
     let Some(location) = config.archive_location.as_ref().filter(|_| applies) else { return Ok(()) };
@@ -34,9 +22,9 @@ async fn check(config: &Config, cluster_id: u64, start: &str) -> Result<(), Stri
         Ok(Ok(..=1)) => return Ok(()),
         Ok(Ok(revision)) => {
             return Err(format!(
-                "this member {start}, but the archive has this cluster up to revision {revision}. If other members still \
-                 have their data, start them first. Otherwise run `etcdutl cluster restore {} --admin ADMIN --output \
-                 DIR`. To begin all the same, set `begin-anew: true` for this start",
+                "the archive has this cluster up to revision {revision}. If other members still have their data, start them \
+                 first. Otherwise run `etcdutl cluster restore {} --admin ADMIN --output DIR`, with --identity if the \
+                 archive is encrypted. To begin all the same, set `begin-anew: true` for this start",
                 shell_word(location)
             ));
         }
@@ -52,13 +40,17 @@ async fn last_revision(config: &Config, location: String, cluster_id: u64) -> Re
         config.archive_args.iter().any(|it| matches!(&**it, "--cloud-credentials" | "--cloud-credentials=true"));
     // A mount can hang.
     let opened = net::blocking(move || {
-        // The first archiver creates the last part of the path.
         let path = Path::new(&location);
+        if !location.contains("://") {
+            archive::check_mounted(path)?;
+        }
+        // The first archiver creates the last part of the path.
         let is_new = path.try_exists().is_ok_and(|exists| !exists) && path.parent().is_some_and(Path::is_dir);
         (!is_new)
             .then(|| Location::open(&location, if is_cloud { Credentials::Cloud } else { Credentials::Environment }))
+            .transpose()
     });
-    match opened.await.transpose()? {
+    match opened.await? {
         Some(location) => archive::read::last_revision(&location, cluster_id).await,
         None => Ok(0),
     }

@@ -9,7 +9,7 @@ use super::plan::Plan;
 use super::refusals::{check_directory, refuse_exchanged, refuse_lost, remember_run, resolve};
 use super::rejoin::{self, Survey};
 use super::tuning::store_settings;
-use super::{data_dir, forced, import, wal_path};
+use super::{data_dir, forced, import, restored, wal_path};
 use crate::StartError;
 use config::{ClusterError, ClusterState, Config, Discovery, InitialCluster};
 use disk::Overlay;
@@ -58,13 +58,14 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     match stored_identity(config)? {
         Some(identity) if config.force_new_cluster => {
             forced::refuse_leftover(config, identity)?;
+            let begins_cluster = restored::begins_cluster(config, dialer, identity).await?;
             tracing::warn!(
                 "removing all other members from the cluster (--force-new-cluster); start without this flag the next time, \
                  unless this start ends before the member serves clients"
             );
             Ok(Plan {
                 identity,
-                begins_cluster: false,
+                begins_cluster,
                 start: Start::ForceNewCluster,
                 is_initialized: true,
                 join_members: Vec::new(),
@@ -78,7 +79,8 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             }
             refuse_exchanged(config, dialer, identity).await?;
             let start = restart_mode(config, identity, discovered);
-            Ok(Plan { identity, begins_cluster: false, start, is_initialized: true, join_members: Vec::new() })
+            let begins_cluster = restored::begins_cluster(config, dialer, identity).await?;
+            Ok(Plan { identity, begins_cluster, start, is_initialized: true, join_members: Vec::new() })
         }
         None => match (rejoin::resume(config, dialer).await?, config.initial_cluster_state) {
             (Some(plan), _) => Ok(plan),
@@ -151,7 +153,7 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     let others: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
     let versions = refuse_old_etcd(dialer, others.iter().collect());
     let ((), survey) = try_join(versions, Survey::take(dialer, &others).map(Ok)).await?;
-    let begins_cluster = !survey.has_begun(cluster_id);
+    let begins_cluster = survey.begun(cluster_id).next().is_none();
     if let Some(plan) = rejoin::instead_of_bootstrap(config, dialer, (me, cluster_id), &others, survey).await? {
         return Ok(plan);
     }

@@ -37,7 +37,7 @@ pub trait Host: Send + Sync {
         lifecycle_log::process_flags(config);
     }
 
-    /// The member is about to begin an empty cluster with this id. An error is the reason to refuse the start.
+    /// The member is about to begin a cluster with this id. An error is the reason to refuse the start.
     fn check_bootstrap<'a>(&self, _config: &'a Config, _cluster_id: u64) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }

@@ -92,7 +92,9 @@ async fn run_member(
     let planned = async {
         let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
         if let Some(cluster_id) = plan.new_cluster() {
-            host.check_bootstrap(config, cluster_id).await.map_err(|reason| boot::refused(config, reason))?;
+            host.check_bootstrap(config, cluster_id)
+                .await
+                .map_err(|reason| boot::refused(config, plan.refusal(&reason)))?;
         }
         Ok(Some(plan))
     };

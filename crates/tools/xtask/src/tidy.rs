@@ -53,10 +53,10 @@ const ALLOWED: &[(&str, &str)] = &[
     ("archive", "quorate-client offline store bolt proto"),
     ("past", "archive inspect quorate-client proto"),
     ("namespace", "past archive quorate-client proto"),
-    ("provision", "inspect offline quorate-client proto"),
+    ("provision", "archive inspect offline quorate-client proto"),
     ("cmdline", "past archive inspect quorate-client offline proto"),
     ("etcdutl", "cmdline provision past archive inspect quorate-client offline"),
-    ("etcdctl", "etcdutl cmdline namespace past archive inspect quorate-client proto"),
+    ("etcdctl", "etcdutl cmdline namespace past archive inspect offline quorate-client proto"),
     ("client", "quorate-client"),
     (
         "etcd",

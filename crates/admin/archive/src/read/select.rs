@@ -79,8 +79,10 @@ pub async fn select<'a>(
             }
             _ if is_continued(span, best) => true,
             _ if catalog.are_apart(span.timeline, best.timeline) => {
-                // A restore or a fork can succeed a history. A second bootstrap is another cluster.
-                let lineage = catalog.lineage_of(best.timeline).filter(|it| !it.is_restored());
+                // A restore or a fork can succeed a history. A second bootstrap is another cluster, and so is a second
+                // start with the token of one restore.
+                let has_token = catalog.parent(cluster).is_some();
+                let lineage = catalog.lineage_of(best.timeline).filter(|it| has_token || !it.is_restored());
                 let is_foreign =
                     lineage.zip(catalog.lineage_of(span.timeline)).is_some_and(|(one, two)| one.has_other_origin(&two));
                 target == Target::Newest && precedes(span, best.timeline) && !is_foreign
@@ -96,7 +98,8 @@ pub async fn select<'a>(
             && span.timeline.may_grow(best.timeline.id.began().since(span.end()))
         {
             point.warnings.push(format!(
-                "this history has begun shortly after the last sign of another. If it is only a copy, add --timeline {}",
+                "this history has begun shortly after the last sign of another. If it has replaced that one, go on. \
+                 Only if it is a rehearsal or a copy, add --timeline {}",
                 span.timeline.id.name
             ));
         }

@@ -302,7 +302,7 @@ fn a_copy_cannot_shorten_what_it_has_adopted() {
 }
 
 #[test]
-fn an_exact_clone_shortens_nothing_of_its_stopped_original() {
+fn the_clone_of_a_disk_shortens_nothing_of_its_stopped_original() {
     for (first, is_full) in [(hours(2), false), (hours(2), true), (None, false), (None, true)] {
         let mut site = Site::default();
         site.session(1, Some(Retain::Forever), 0, 10);

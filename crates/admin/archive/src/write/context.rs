@@ -180,6 +180,10 @@ impl Context {
     pub fn health(&self) -> Health {
         let cause = [Source::Store, Source::Snapshot, Source::Cluster].into_iter().find_map(|it| self.lasting(it));
         Health::Blocked(match (cause, self.metrics.age(self.now())) {
+            (Some(cause), _) if self.position().is_full => format!(
+                "{cause}. To free space, list the histories with `etcdutl archive prune LOCATION`, and repeat that with \
+                 --timeline and a shorter --retain"
+            ),
             (Some(cause), _) => cause,
             (_, Some(age)) if age <= AGE_MAX + self.settings.interval => return Health::Working,
             (_, Some(age)) => format!("the archive is {} s old", age.as_secs()),

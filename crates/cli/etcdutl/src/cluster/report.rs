@@ -47,10 +47,11 @@ pub fn restored(
     out::line(&format!(
         "\nWrote {}. The cluster continues at revision {revision}.\n\
          Its folders have all data and give full access. Keep them private, and use them in place of the old ones.\n{}\n\n\
-         Unless this is a rehearsal, first stop any old member that still runs, and move its folder aside.\n\n{}\n\
+         Unless this is a rehearsal, first stop all old members, and move their folders aside.\n\n{}\n\
          2. Check the cluster:\n\n     \
          . {}\n     etcdctl doctor --production\n\n\
-         3. Delete `data` from the folders here, so that no host gets this old state later.\n4. {clients}",
+         3. If the members run from copies, delete `data` from the folders here. No host may get this old state later.\n\
+         4. {clients}",
         output.display(),
         backup_advice(archive),
         start_steps(&members),

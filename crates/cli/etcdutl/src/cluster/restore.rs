@@ -4,10 +4,9 @@ use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::SystemTime;
 
+use archive::Time;
 use archive::read::{Point, Restored, Source};
-use archive::{Credentials, Retain, Time};
 use clap::ArgMatches;
 use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES, ask};
@@ -17,7 +16,7 @@ use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
 use inspect::words::{count, duration, list};
-use provision::{Admin, Backup, Layout};
+use provision::{Admin, Layout};
 
 use super::flags::{self, ADMIN, ARCHIVE, OUTPUT, non_empty};
 use super::report::{self, failure, warn};
@@ -70,47 +69,20 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             other => failure(other),
         })?;
     let layout = Layout::new(admin.as_ref(), hosts, &output, &warn).map_err(failure)?;
-    let is_file = Path::new(source).is_file();
-    let archive = non_empty(&ARCHIVE, matches)?.or((!is_file && admin.is_none()).then(|| source.clone()));
-    let archive = archive.as_deref().map(provision::archive_location).transpose().map_err(failure)?;
+    let archive = layout.new_archive(source, non_empty(&ARCHIVE, matches)?.as_deref()).map_err(failure)?;
 
-    let (Restored { point, parent, keys, highest_revision, retain, recipients, .. }, file) =
-        read(source, matches).await?;
+    let (state, file) = read(source, matches).await?;
     let target = archive.clone().or_else(|| layout.archive());
-    preview(&point, keys, &layout, admin.as_ref(), target.as_deref())?;
-    let is_cloud = archive_flags::credentials(matches) == Credentials::Cloud && admin.is_none();
-    let mut archive_args: Vec<String> = recipients.iter().map(|key| format!("--recipient={key}")).collect();
-    archive_args.extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then(|| format!("--retain={retain}")));
-    archive_args.extend(is_cloud.then(|| "--cloud-credentials".to_owned()));
-    if !recipients.is_empty() && !layout.has_setting("--recipient") {
-        out::warning("new backups are encrypted only for --identity. Add any other --recipient to archive-args again");
-    }
-    if retain != Retain::Unknown && layout.has_setting("--retain") && !layout.has_setting(&format!("--retain={retain}"))
-    {
-        out::warning(&format!("the archive has the retention {retain}, but --retain in the old folders will apply"));
-    }
-    let own = provision::archive_location(source).ok().filter(|_| !is_file);
-    if let Some((former, _)) = layout.archive().zip(own).filter(|(former, own)| Path::new(former) != Path::new(own)) {
-        out::warning(&format!(
-            "the old folders name another archive, {former}. Check that they are those of this cluster"
-        ));
-    }
+    preview(&state.point, state.keys, &layout, admin.as_ref(), target.as_deref())?;
+    let backup = layout.backup(source, &state, archive, archive_flags::credentials(matches), &warn);
     if DRY_RUN.is_on(matches) {
         return Ok(());
     }
     ask(matches, Some(&format!("Write the folders to {}?", output.display())))?;
 
-    let revision = provision::first_revision(highest_revision, SystemTime::now()).map_err(failure)?;
     let snapshot = file.as_ref().map_or_else(|| source.clone(), |file| format!("/dev/fd/{}", file.as_raw_fd()));
-    let backup = Backup {
-        snapshot: Path::new(&snapshot),
-        bump_revision: revision.abs_diff(point.revision),
-        token: parent.new_token(),
-        archive,
-        archive_args,
-    };
     let progress = Progress::new("writing the folders");
-    let folders = layout.write(&backup).map_err(failure)?;
+    let (folders, revision) = layout.write(&backup, Path::new(&snapshot)).map_err(failure)?;
     drop(progress);
     report::restored(&output, &layout.hosts, &folders, revision, target.as_deref(), admin.as_ref())
 }

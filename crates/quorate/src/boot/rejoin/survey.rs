@@ -17,10 +17,10 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Whether a peer lists a member that has served in this cluster.
-    pub fn has_begun(&self, cluster_id: u64) -> bool {
-        let lists = self.lists.iter().filter(|(_, list)| list.id == cluster_id);
-        lists.flat_map(|(_, list)| &list.members).any(|member| !member.client_urls.is_empty())
+    /// The lists of this cluster in which a member has served.
+    pub fn begun(&self, cluster_id: u64) -> impl Iterator<Item = &(String, peer::Cluster)> {
+        let lists = self.lists.iter().filter(move |(_, list)| list.id == cluster_id);
+        lists.filter(|(_, list)| list.members.iter().any(|member| !member.client_urls.is_empty()))
     }
 
     /// Asks all `urls` at once.

@@ -61,12 +61,22 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(failed(format!("snapshot must be requested to one selected node, not multiple [{all}]")));
     };
     let mut cancellation = Cancellation::new(None)?;
-    let part = Part::create(OsString::from_vec(path.clone()).into()).await?;
+    let mut part = Part::create(OsString::from_vec(path.clone()).into()).await?;
     log::line("info", "created temporary db file", &[("path", &part.shown())]);
     let checked = cancellation.or(freshness::check(&session)).await;
     let freshness = checked.map_err(|cancelled| cancelled.failure(""))?;
     cancellation.set_timeout(session.given_timeout(matches));
-    let version = download(&session, endpoint, part, &mut cancellation).await?;
+    let version = download(&session, endpoint, &mut part, &mut cancellation).await?;
+    if freshness.is_err()
+        && let Some(kept) = part.keep_newer_target()?
+    {
+        log::line(
+            "warn",
+            "the existing file has a higher revision, and is kept",
+            &[("path", &kept.display().to_string())],
+        );
+    }
+    part.finish()?;
     log::line("info", "saved", &[("path", &shown)]);
     if let Err(cause) = freshness {
         // After a lost quorum or beside another history, this file can be the only copy.
@@ -95,11 +105,11 @@ fn refused(error: quorate_client::Error) -> Failure {
     failure.of_kind(kind)
 }
 
-/// Downloads into the file and renames it. Returns the storage version.
+/// Downloads into the file. Returns the storage version.
 async fn download(
     session: &Session,
     endpoint: &str,
-    mut part: Part,
+    part: &mut Part,
     cancellation: &mut Cancellation,
 ) -> Result<String> {
     let started = Instant::now();
@@ -133,7 +143,6 @@ async fn download(
     let took = go::Duration::from(started.elapsed()).to_string();
     let fields = [("endpoint", endpoint), ("size", &si(size)), ("took", &took), ("etcd-version", &version)];
     log::line("info", "fetched snapshot", &fields);
-    part.finish()?;
     Ok(version)
 }
 

@@ -139,10 +139,19 @@ async fn restored_folders_begin_only_once_but_a_member_may_start_late() {
     setup.cluster.kill_all();
     setup.start_all().await;
 
+    let program = format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display());
+    setup.cluster.members[..2].iter_mut().for_each(testkit::Member::kill);
+    setup.page.run("rm -r hosts/m1").await;
+    setup.install(0);
+    setup.refused(&program, "the cluster has gone on").await;
+
     install(&mut setup).await;
-    for part in ["the data of an earlier restore", "etcdutl cluster restore"] {
-        setup.refused(&format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display()), part).await;
-    }
+    setup.refused(&program, "the data of an earlier restore").await;
+    setup.configure(0, "force-new-cluster: true\n");
+    setup.refused(&program, "etcdutl cluster restore").await;
+    setup.page.run("diff -r cluster/m1/data hosts/m1/data; sed -i /^force-new/d hosts/m1/etcd.yaml").await;
     (0..3).for_each(|number| setup.configure(number, "begin-anew: true\n"));
     setup.start_all().await;
+    let asks = async || setup.try_as("admin", "etcdutl cluster restore backup --output new --dry-run").await.err();
+    assert!(until("the archive has both starts", asks).await.contains("several histories"));
 }

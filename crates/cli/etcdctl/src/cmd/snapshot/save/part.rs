@@ -1,6 +1,7 @@
 //! The temporary file of a snapshot download.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, io};
 
 use cmdline::fail::{Exit, Failure, Result};
@@ -84,13 +85,21 @@ impl Part {
         synced.map_err(|error| failed(format!("could not fsync snapshot: {}", self.error("sync", &error))))
     }
 
+    /// Moves the target aside if it has a higher revision, and returns its new name. It may be the last good backup. A job
+    /// that repeats during an outage keeps only one such file, because the stale member's revision does not fall.
+    pub fn keep_newer_target(&self) -> Result<Option<PathBuf>> {
+        let revision =
+            |path: &Path| Some(offline::status(path.is_file().then_some(path)?, Some(Duration::ZERO)).ok()?.revision);
+        let Some(newer) = revision(&self.target).filter(|old| Some(*old) > revision(&self.path)) else {
+            return Ok(None);
+        };
+        let kept = self.target.with_added_extension(format!("revision-{newer}"));
+        rename(&self.target, &kept).map(|()| Some(kept))
+    }
+
     /// Renames the file to its target, replacing an existing file.
     pub fn finish(self) -> Result<()> {
-        let renamed = fs::rename(&self.path, &self.target);
-        renamed.map_err(|error| {
-            let (from, to) = (self.path.display(), self.target.display());
-            failed(format!("could not rename {from} to {to} (rename {from} {to}: {})", system_error(&error)))
-        })?;
+        rename(&self.path, &self.target)?;
         // Ignore errors: not every file system can sync a directory, and the file's data is already durable.
         drop(sync_directory(&self.target));
         Ok(())
@@ -106,6 +115,13 @@ impl Drop for Part {
         // After `finish`, the file no longer exists.
         drop(fs::remove_file(&self.path));
     }
+}
+
+fn rename(from: &Path, to: &Path) -> Result<()> {
+    fs::rename(from, to).map_err(|error| {
+        let (from, to) = (from.display(), to.display());
+        failed(format!("could not rename {from} to {to} (rename {from} {to}: {})", system_error(&error)))
+    })
 }
 
 /// Makes a rename durable.
