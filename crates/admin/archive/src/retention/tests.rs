@@ -325,10 +325,13 @@ fn an_unchanged_retention_reaches_across_reboots() {
 #[test]
 fn of_three_archivers_a_changed_flag_applies_to_the_one_that_keeps_least() {
     let mut site = Site::default();
-    let mut archivers = [Some(Retain::Forever), hours(100), hours(50)].map(|given| site.start(1, given, 0));
-    let ids = archivers.each_ref().map(|it| it.id.clone());
-    site.run(10, &mut archivers.each_mut());
-    archivers.into_iter().for_each(|archiver| site.stop(archiver));
+    let archivers = [Some(Retain::Forever), hours(100), hours(50)].map(|given| site.start(1, given, 0));
+    let (ids, mut archivers) = (archivers.each_ref().map(|it| it.id.clone()), Vec::from(archivers));
+    // They end one after another, because a timeline also keeps the retention of any that may continue it.
+    while !archivers.is_empty() {
+        site.run(1, &mut archivers.iter_mut().collect::<Vec<_>>());
+        site.stop(archivers.remove(0));
+    }
     site.session(1, hours(2), 0, 10);
     assert_eq!(ids.map(|id| site.catalog.timelines.contains_key(&id)), [true, true, false]);
 }
