@@ -68,11 +68,11 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     cancellation.set_timeout(session.given_timeout(matches));
     let version = download(&session, endpoint, &mut part, &mut cancellation).await?;
     if freshness.is_err()
-        && let Some(kept) = part.keep_newer_target()?
+        && let Some(kept) = part.keep_better_target()?
     {
         log::line(
             "warn",
-            "the existing file has a higher revision, and is kept",
+            "the existing file may have later changes, and is kept",
             &[("path", &kept.display().to_string())],
         );
     }

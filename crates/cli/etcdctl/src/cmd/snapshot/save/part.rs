@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use cmdline::fail::{Exit, Failure, Result};
+use offline::Status;
 use syntax::go::system_error;
 use tokio::fs::{File, OpenOptions};
 use tokio::io::{AsyncWriteExt, BufWriter};
@@ -85,15 +86,17 @@ impl Part {
         synced.map_err(|error| failed(format!("could not fsync snapshot: {}", self.error("sync", &error))))
     }
 
-    /// Moves the target aside if it has a higher revision, and returns its new name. It may be the last good backup. A job
-    /// that repeats during an outage keeps only one such file, because the stale member's revision does not fall.
-    pub fn keep_newer_target(&self) -> Result<Option<PathBuf>> {
-        let revision =
-            |path: &Path| Some(offline::status(path.is_file().then_some(path)?, Some(Duration::ZERO)).ok()?.revision);
-        let Some(newer) = revision(&self.target).filter(|old| Some(*old) > revision(&self.path)) else {
+    /// Moves the target aside, and returns its new name. It may be the last good backup. One that is equal or has a lower
+    /// revision is not kept, so that a job which repeats during an outage does not fill the disk.
+    pub fn keep_better_target(&self) -> Result<Option<PathBuf>> {
+        let status = |path| offline::status(path, Some(Duration::ZERO)).ok();
+        let is_superseded = |(old, new): (Status, Status)| old == new || old.revision < new.revision;
+        let has_data = fs::metadata(&self.target).is_ok_and(|it| it.is_file() && it.len() > 0);
+        if !has_data || status(&self.target).zip(status(&self.path)).is_some_and(is_superseded) {
             return Ok(None);
-        };
-        let kept = self.target.with_added_extension(format!("revision-{newer}"));
+        }
+        let mut names = (1..u64::MAX).map(|number| self.target.with_added_extension(format!("kept-{number}")));
+        let kept = names.find(|name| !name.exists()).expect("a directory has fewer files");
         rename(&self.target, &kept).map(|()| Some(kept))
     }
 

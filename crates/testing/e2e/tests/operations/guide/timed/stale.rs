@@ -35,11 +35,11 @@ async fn a_voter_that_is_cut_off() {
         expect_cause(&page, 3, "has no leader").await;
         assert_eq!(save(&page, 2).await, "");
 
-        page.run("etcdctl --endpoints 10.0.0.2:2379 put k v").await;
+        page.run("etcdctl --endpoints 10.0.0.2:2379 role add later").await;
         for number in [2, 3, 3] {
             page.run(&format!("etcdctl --endpoints 10.0.0.{number}:2379 snapshot save daily.db")).await;
         }
-        assert_eq!(page.run("echo daily*").await, "daily.db daily.db.revision-2\n");
+        assert_eq!(page.run("echo daily*").await, "daily.db daily.db.kept-1\n");
     }
 }
 
