@@ -115,8 +115,13 @@ impl Host for Program {
     /// [`main`] has applied the flags that configure the process, so none is reported as ignored.
     fn begin(&self, _config: &Config) {}
 
-    fn check_bootstrap<'a>(&self, config: &'a Config, cluster_id: u64) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(archiver::bootstrap::check(config, cluster_id))
+    fn check_bootstrap<'a>(
+        &self,
+        config: &'a Config,
+        cluster_id: u64,
+        revision: i64,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(archiver::bootstrap::check(config, cluster_id, revision))
     }
 
     fn opened(&self) {

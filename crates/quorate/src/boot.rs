@@ -36,6 +36,7 @@ pub use plan::Plan;
 pub use refusals::{check_directory, remember_run};
 pub use rejoin::check_replaced;
 pub use repair::repair;
+pub use restored::use_restore;
 
 use crate::StartError;
 use config::Config;
@@ -131,7 +132,6 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     warn_of_many_learners(config, opened.store.view().roster().members());
     data_dir::claim(config, &disk)?;
     forced::record(config, &disk)?;
-    member::boot::use_restore(&disk).map_err(|fault| unwritable(config, fault))?;
     Ok(Booted {
         lock,
         disk,

@@ -14,12 +14,12 @@ use syntax::shell_word;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A store that cannot be read only causes a warning. A new cluster must not depend on its backup.
-pub(crate) async fn check(config: &Config, cluster_id: u64) -> Result<(), String> {
+pub(crate) async fn check(config: &Config, cluster_id: u64, known: i64) -> Result<(), String> {
     // Other configurations keep etcd's behaviour.
     let applies = archiver_pair(config).is_some() && !config.begin_anew;
     let Some(location) = config.archive_location.as_ref().filter(|_| applies) else { return Ok(()) };
     let error = match tokio::time::timeout(TIMEOUT, last_revision(config, location.clone(), cluster_id)).await {
-        Ok(Ok(..=1)) => return Ok(()),
+        Ok(Ok(revision)) if revision <= known => return Ok(()),
         Ok(Ok(revision)) => {
             return Err(format!(
                 "the archive has this cluster up to revision {revision}. If other members still have their data, start them \
@@ -45,7 +45,9 @@ async fn last_revision(config: &Config, location: String, cluster_id: u64) -> Re
             archive::check_mounted(path)?;
         }
         // The first archiver creates the last part of the path.
-        let is_new = path.try_exists().is_ok_and(|exists| !exists) && path.parent().is_some_and(Path::is_dir);
+        let is_new = path.try_exists().is_ok_and(|exists| !exists)
+            && !path.is_symlink()
+            && path.parent().is_some_and(Path::is_dir);
         (!is_new)
             .then(|| Location::open(&location, if is_cloud { Credentials::Cloud } else { Credentials::Environment }))
             .transpose()

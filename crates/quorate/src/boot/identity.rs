@@ -58,14 +58,14 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     match stored_identity(config)? {
         Some(identity) if config.force_new_cluster => {
             forced::refuse_leftover(config, identity)?;
-            let begins_cluster = restored::begins_cluster(config, dialer, identity).await?;
+            let begins_at = restored::check(config, dialer, identity).await?;
             tracing::warn!(
                 "removing all other members from the cluster (--force-new-cluster); start without this flag the next time, \
                  unless this start ends before the member serves clients"
             );
             Ok(Plan {
                 identity,
-                begins_cluster,
+                begins_at,
                 start: Start::ForceNewCluster,
                 is_initialized: true,
                 join_members: Vec::new(),
@@ -79,8 +79,8 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             }
             refuse_exchanged(config, dialer, identity).await?;
             let start = restart_mode(config, identity, discovered);
-            let begins_cluster = restored::begins_cluster(config, dialer, identity).await?;
-            Ok(Plan { identity, begins_cluster, start, is_initialized: true, join_members: Vec::new() })
+            let begins_at = restored::check(config, dialer, identity).await?;
+            Ok(Plan { identity, begins_at, start, is_initialized: true, join_members: Vec::new() })
         }
         None => match (rejoin::resume(config, dialer).await?, config.initial_cluster_state) {
             (Some(plan), _) => Ok(plan),
@@ -153,12 +153,12 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     let others: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
     let versions = refuse_old_etcd(dialer, others.iter().collect());
     let ((), survey) = try_join(versions, Survey::take(dialer, &others).map(Ok)).await?;
-    let begins_cluster = survey.begun(cluster_id).next().is_none();
+    let begins_at = survey.begun(cluster_id).next().is_none().then_some(1);
     if let Some(plan) = rejoin::instead_of_bootstrap(config, dialer, (me, cluster_id), &others, survey).await? {
         return Ok(plan);
     }
     let changes = members.values().map(bootstrap_change).collect();
-    Ok(Plan { identity, begins_cluster, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
+    Ok(Plan { identity, begins_at, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
 }
 
 /// The entry that adds an initial member, encoded as in etcd.
@@ -243,7 +243,7 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
     let identity = Identity { member_id: me.id, cluster_id: remote.id };
     Ok(Plan {
         identity,
-        begins_cluster: false,
+        begins_at: None,
         start: Start::Join,
         is_initialized: false,
         join_members: remote.members.clone(),

@@ -12,14 +12,15 @@ pub struct Plan {
     pub(super) is_initialized: bool,
     /// The members of the cluster being joined.
     pub(super) join_members: Vec<Member>,
-    /// Whether the member has no data or an unused restore, and no peer shows that the cluster has begun without it.
-    pub(super) begins_cluster: bool,
+    /// Set if the member has no data or an unused restore, and no peer shows that it joins a working cluster. A backup
+    /// above this revision then has writes that the cluster would lack.
+    pub(super) begins_at: Option<i64>,
 }
 
 impl Plan {
-    /// The id of the cluster that this start would begin.
-    pub fn new_cluster(&self) -> Option<u64> {
-        self.begins_cluster.then_some(self.identity.cluster_id)
+    /// The id of the cluster that this start may begin, and the revision that a backup must not exceed.
+    pub fn new_cluster(&self) -> Option<(u64, i64)> {
+        Some((self.identity.cluster_id, self.begins_at?))
     }
 
     /// The message for a `reason` against that beginning.

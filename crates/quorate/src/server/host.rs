@@ -37,8 +37,14 @@ pub trait Host: Send + Sync {
         lifecycle_log::process_flags(config);
     }
 
-    /// The member is about to begin a cluster with this id. An error is the reason to refuse the start.
-    fn check_bootstrap<'a>(&self, _config: &'a Config, _cluster_id: u64) -> BoxFuture<'a, Result<(), String>> {
+    /// The member may begin a cluster with this id, which lacks any writes after `revision`. An error is the
+    /// reason to refuse the start.
+    fn check_bootstrap<'a>(
+        &self,
+        _config: &'a Config,
+        _cluster_id: u64,
+        _revision: i64,
+    ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
 

@@ -91,8 +91,8 @@ async fn run_member(
     let audit = open_audit_log(config)?;
     let planned = async {
         let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
-        if let Some(cluster_id) = plan.new_cluster() {
-            host.check_bootstrap(config, cluster_id)
+        if let Some((cluster_id, revision)) = plan.new_cluster() {
+            host.check_bootstrap(config, cluster_id, revision)
                 .await
                 .map_err(|reason| boot::refused(config, plan.refusal(&reason)))?;
         }
@@ -360,6 +360,9 @@ async fn serve_clients(
 ) -> StartError {
     let handle = &running.handle;
     if let Err(reason) = boot::v2_keys::complete_first_start(config, handle, disk).await {
+        return reason;
+    }
+    if let Err(reason) = boot::use_restore(config, handle, disk).await {
         return reason;
     }
     spawn(tasks::confirm_history(handle.clone(), disk.clone()));

@@ -1,5 +1,6 @@
 //! Notices a directory whose file system is not mounted. An archive there would be lost together with its host.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -12,9 +13,11 @@ pub fn check_mounted(directory: &Path) -> Result<(), Error> {
     };
     let path = resolve(&given);
     let mounted = points(&mounts).filter(|point| path.starts_with(point)).max().unwrap_or("/".into());
-    // Only the parents of the directory are resolved, because any other mount can hang.
-    let above = expected().into_iter().filter(|point| given.starts_with(point) || path.starts_with(point));
-    match above.map(|point| resolve(&point)).find(|point| path.starts_with(point) && !mounted.starts_with(point)) {
+    // Any mount can hang, so only those are resolved that have the name of a parent.
+    let is_parent = |name: &OsStr| given.iter().chain(&path).any(|it| it == name);
+    let expected = expected();
+    let above = expected.iter().filter(|point| point.file_name().is_some_and(is_parent));
+    match above.map(|point| resolve(point)).find(|point| path.starts_with(point) && !mounted.starts_with(point)) {
         Some(point) => Err(Error::file("use the directory", directory)(io::Error::other(format!(
             "{} is not mounted; mount it, or remove its line in /etc/fstab or its mount unit",
             point.display()

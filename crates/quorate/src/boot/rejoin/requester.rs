@@ -286,7 +286,7 @@ impl<'a> Requester<'a> {
         let (_, list) = &survey.lists[0];
         let identity = Identity { member_id, cluster_id: list.id };
         let join_members = survey.members().filter(|member| !member.is_at(&self.own_urls)).cloned().collect();
-        Plan { identity, begins_cluster: false, start: Start::Join, is_initialized: false, join_members }
+        Plan { identity, begins_at: None, start: Start::Join, is_initialized: false, join_members }
     }
 
     fn refusal(&self, request: &Request, cause: &str, error: &RejoinError) -> StartError {

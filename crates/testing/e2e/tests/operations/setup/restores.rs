@@ -2,6 +2,7 @@
 
 use super::Setup;
 use super::archiver::{expect_archived, start};
+use crate::guide::archive::stored;
 use testkit::{damage, until};
 
 /// Loses the hosts, restores with these arguments, and starts the result. Returns the output, the cluster id and the
@@ -132,19 +133,31 @@ async fn restored_folders_begin_only_once_but_a_member_may_start_late() {
         (0..3).for_each(|number| setup.install(number));
     };
     install(&mut setup).await;
+    // A trial without a quorum does not use the data up.
+    setup.cluster.members[2].start();
+    until("it runs", async || setup.cluster.members[2].output().contains("too few members").then_some(())).await;
+    setup.cluster.kill_all();
+    setup.page.run("rm -r cluster/m3/data; cp -r hosts/m3/data cluster/m3").await;
     setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
     expect_archived(&setup).await;
+    setup.cluster.members[0].kill();
     setup.cluster.members[2].start();
-    until("it has the key", async || setup.cluster.members[2].client().kv().get("key").await.ok()?).await;
+    let revision = until("a write", async || setup.cluster.members[2].client().kv().put("k", "v").await.ok()).await;
+    stored(&setup.page, "backup", revision).await;
+
+    // m1 has missed the run of m3, so only the archive shows it. m2 knows, and `begin-anew` does not overrule a peer.
     setup.cluster.kill_all();
-    setup.start_all().await;
+    setup.page.run("rm -r hosts/m3").await;
+    setup.install(2);
+    let start = |name: &str| format!("{} --config-file hosts/{name}/etcd.yaml", testkit::our_program().display());
+    for (number, setting, cause) in [(0, "", "the archive has"), (1, "begin-anew: true\n", "the cluster has gone on")] {
+        setup.configure(2, setting);
+        setup.cluster.members[number].start();
+        until("the survivor answers", async || setup.cluster.members[number].status().await).await;
+        setup.refused(&start("m3"), cause).await;
+    }
 
-    let program = format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display());
-    setup.cluster.members[..2].iter_mut().for_each(testkit::Member::kill);
-    setup.page.run("rm -r hosts/m1").await;
-    setup.install(0);
-    setup.refused(&program, "the cluster has gone on").await;
-
+    let program = start("m1");
     install(&mut setup).await;
     setup.refused(&program, "the data of an earlier restore").await;
     setup.configure(0, "force-new-cluster: true\n");
