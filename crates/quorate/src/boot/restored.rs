@@ -54,11 +54,11 @@ fn known_revision(survey: &Survey, cluster_id: u64) -> Option<i64> {
 
 /// Removes the marker, which must be gone before a peer can see this member run. A start without a leader keeps it.
 pub async fn use_restore(config: &Config, handle: &Handle, disk: &OsDisk) -> Result<(), StartError> {
-    if config.data_dir.join(dirs::RESTORED).exists() {
+    if config.data_dir.join(dirs::RESTORED).exists() && !handle.view().roster().members().any(Member::has_run) {
         handle.until_leader().await;
-        if !handle.is_stopping() {
-            member::boot::use_restore(disk).map_err(|fault| unwritable(config, fault))?;
+        if handle.is_stopping() {
+            return std::future::pending().await;
         }
     }
-    Ok(())
+    member::boot::use_restore(disk).map_err(|fault| unwritable(config, fault))
 }

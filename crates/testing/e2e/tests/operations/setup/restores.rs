@@ -135,22 +135,22 @@ async fn restored_folders_begin_only_once_but_a_member_may_start_late() {
     install(&mut setup).await;
     // A trial without a quorum does not use the data up.
     setup.cluster.members[2].start();
-    until("it runs", async || setup.cluster.members[2].output().contains("too few members").then_some(())).await;
+    until("it runs", async || setup.cluster.members[2].output().contains("serving peer traffic").then_some(())).await;
     setup.cluster.kill_all();
     setup.page.run("rm -r cluster/m3/data; cp -r hosts/m3/data cluster/m3").await;
     setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
     expect_archived(&setup).await;
-    setup.cluster.members[0].kill();
+    setup.cluster.members[1].kill();
     setup.cluster.members[2].start();
     let revision = until("a write", async || setup.cluster.members[2].client().kv().put("k", "v").await.ok()).await;
     stored(&setup.page, "backup", revision).await;
 
-    // m1 has missed the run of m3, so only the archive shows it. m2 knows, and `begin-anew` does not overrule a peer.
+    // m2 has missed the run of m3, so only the archive shows it. m1 knows, and `begin-anew` does not overrule a peer.
     setup.cluster.kill_all();
     setup.page.run("rm -r hosts/m3").await;
     setup.install(2);
     let start = |name: &str| format!("{} --config-file hosts/{name}/etcd.yaml", testkit::our_program().display());
-    for (number, setting, cause) in [(0, "", "the archive has"), (1, "begin-anew: true\n", "the cluster has gone on")] {
+    for (number, setting, cause) in [(1, "", "the archive has"), (0, "begin-anew: true\n", "the cluster has gone on")] {
         setup.configure(2, setting);
         setup.cluster.members[number].start();
         until("the survivor answers", async || setup.cluster.members[number].status().await).await;
