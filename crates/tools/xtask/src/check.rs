@@ -1,10 +1,12 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
+use crate::clients::Driver;
 use crate::schedule::{self, Step};
 use crate::{
     build, chaos, clients, compat, console, dist, e2e, migrate, packages, real_etcd, reference, shell, tidy, workflows,
 };
 use anyhow::{Context, Result, bail};
+use clap::ValueEnum;
 use std::path::Path;
 use std::process::Command;
 
@@ -240,7 +242,12 @@ fn inject_faults() -> Result<()> {
 fn compare_clients() -> Result<()> {
     chaos::clients(&chaos::ClientOptions::default())?;
     let columns = ["restarted", "majority-lost"].map(str::to_owned).to_vec();
-    chaos::clients(&chaos::ClientOptions { columns, tls: true, ..Default::default() })
+    // Node's client opens a new channel after each failed call. With TLS and beside twelve other drivers, it then stalls
+    // for seconds, also towards healthy members. Its counts would measure the machine.
+    let (node, others) = Driver::value_variants().iter().partition(|driver| matches!(driver, Driver::Node));
+    [others, node].into_iter().try_for_each(|drivers| {
+        chaos::clients(&chaos::ClientOptions { drivers, columns: columns.clone(), tls: true, ..Default::default() })
+    })
 }
 
 /// Two selections together cover all targets. `--tests` omits those with `test = false`, and makes cargo ignore `--test`.
