@@ -29,6 +29,8 @@ pub struct Client {
     pub accepted_at: Option<Instant>,
     /// Whether it is the console, which has no other endpoint.
     pub is_console: bool,
+    /// Whether it is the archiver that this member has started.
+    pub is_archiver: bool,
     /// Whether it has presented a certificate.
     pub has_certificate: bool,
     /// The flow of its latest call with a user.
