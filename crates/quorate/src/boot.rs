@@ -36,6 +36,7 @@ pub use plan::Plan;
 pub use refusals::{check_directory, remember_run};
 pub use rejoin::check_replaced;
 pub use repair::repair;
+pub use repair_log::audited;
 pub use restored::use_restore;
 
 use crate::StartError;

@@ -3,7 +3,7 @@
 use config::{ClusterState, Config, Retention, Side};
 use proto::quoratepb::Setup;
 use proto::quoratepb::setup::{Kind, Port};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use syntax::Url;
 
 /// Reads the files of trusted authorities.
@@ -77,10 +77,12 @@ fn shared(config: &Config) -> BTreeMap<String, String> {
     // Their values may be secret.
     let archive_flags =
         config.archive_args.iter().filter(|it| it.starts_with("--")).filter_map(|it| it.split('=').next());
+    let read_prefixes: BTreeSet<&str> = config.audit_read_prefixes.iter().map(String::as_str).collect();
     let settings = [
         ("archive-args", format!("[{}]", archive_flags.collect::<Vec<_>>().join(","))),
         ("archive-location", config.archive_location.clone().unwrap_or_else(|| NOT_SET.to_owned())),
         ("audit-log", is_set(config.audit_log.is_some())),
+        ("audit-read-prefixes", format!("[{}]", Vec::from_iter(read_prefixes).join(","))),
         ("auth-token", config.auth.tokens.to_string()),
         ("auto-compaction-retention", retention),
         ("auto-promote-learners", config.auto_promote_learners.to_string()),

@@ -1,11 +1,21 @@
-//! Reports a repair in the log, and in the record from which the metrics and `doctor` know of it.
+//! Reports a repair in the log, in the audit log, and in the record from which the metrics and `doctor` know of it.
 
 use config::Config;
 use disk::OsDisk;
 use node::repairs::{self, Repair};
 use std::time::SystemTime;
+use telemetry::audit;
 
 pub use node::repairs::Kind;
+
+tokio::task_local! {
+    static AUDIT: Option<audit::Log>;
+}
+
+/// Runs a step of the start. Each of its repairs gets a line in `log`.
+pub fn audited<F: Future>(log: Option<audit::Log>, step: F) -> impl Future<Output = F::Output> {
+    AUDIT.scope(log, step)
+}
 
 /// Reports one repair. `files` is the folder with the damaged files, relative to the data directory.
 pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
@@ -19,6 +29,12 @@ pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
     );
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let repair = Repair { time, kind, files: files.unwrap_or_default(), cause: cause.to_owned() };
+    if let Ok(Some(log)) = AUDIT.try_with(Clone::clone) {
+        // The cause is omitted, because it may quote damaged data.
+        log.own_action("Data.Repair", &[("kind", kind.label()), ("files", &repair.files)]);
+        // The start may still fail, and the next one does not repeat the repair.
+        log.flush();
+    }
     if let Err(error) = OsDisk::new(data_dir).and_then(|disk| repairs::append(&disk, repair)) {
         tracing::warn!(%error, "cannot write {}; the metrics and `etcdctl doctor` will omit this repair", repairs::PATH);
     }

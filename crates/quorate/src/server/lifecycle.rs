@@ -101,17 +101,18 @@ async fn run_member(
     let plan = tokio::select! {
         biased;
         _ = requested(request) => Ok(None),
-        plan = planned => plan,
+        plan = boot::audited(audit.clone(), planned) => plan,
     };
     if !matches!(plan, Ok(Some(_))) && !had_directory && !config.data_dir.join("member").exists() {
         // Generated certificates must not stay. The reason for the refusal matters more than an error here.
         let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
     }
     let Some(plan) = plan.transpose() else { return Ok(()) };
+    let opened = opening::open(config, &secure.dialer, discovered.as_ref(), plan);
     let (listeners, booted) = tokio::select! {
         biased;
         _ = requested(request) => return Ok(()),
-        opened = opening::open(config, &secure.dialer, discovered.as_ref(), plan) => opened?,
+        opened = boot::audited(audit.clone(), opened) => opened?,
     };
     let Booted { lock, disk, opened, mut settings, is_initialized, first_start, join_members } = booted;
     held.lock = Some(lock);
@@ -240,7 +241,7 @@ async fn run_member(
 
 fn open_audit_log(config: &Config) -> Result<Option<audit::Log>, StartError> {
     let Some(path) = &config.audit_log else { return Ok(None) };
-    let opened = audit::Log::open(path, config.log_targets.rotation.as_ref());
+    let opened = audit::Log::open(path, config.log_targets.rotation.as_ref(), &config.audit_read_prefixes);
     opened.map(Some).map_err(|error| StartError::Config(format!("cannot open --audit-log {}: {error}", path.display())))
 }
 

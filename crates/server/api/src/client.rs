@@ -7,6 +7,7 @@ use node::Handle;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
+use tls::verify::CertificateInfo;
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,8 @@ pub struct Client {
     pub common_name: Option<String>,
     /// The same for the audit log, also where it names no user.
     pub certificate_name: Option<String>,
+    /// The serial number of that certificate, for the audit log.
+    pub certificate_serial: Option<Arc<str>>,
     /// Whether it may list the members without a user. Patroni does that through the gateway before it logs in.
     pub may_list_members: bool,
     /// Whether it calls through the JSON gateway.
@@ -42,11 +45,14 @@ impl Client {
     pub(crate) fn of(Accepted { stream, accepted_at, .. }: &Accepted, handle: &Handle) -> Client {
         let common_name = handle.settings().client_cert_auth.then(|| stream.common_name()).flatten();
         let flow = Flow::new(stream.peer().map(|address| address.ip()));
+        let audited =
+            handle.settings().audit.as_ref().and_then(|_| CertificateInfo::of(stream.peer_certificate()?).ok());
         Client {
             flow: flow.with_user(common_name.as_deref().unwrap_or_default()),
             server_address: traces::is_enabled().then(|| stream.local()).flatten(),
             common_name,
-            certificate_name: handle.settings().audit.as_ref().and_then(|_| stream.common_name()),
+            certificate_serial: audited.as_ref().map(|info| info.serial.as_str().into()),
+            certificate_name: audited.map(|info| info.common_name),
             uses_tls: stream.is_tls(),
             accepted_at: Some(*accepted_at),
             has_certificate: stream.peer_certificate().is_some(),

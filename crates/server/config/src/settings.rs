@@ -148,6 +148,8 @@ pub struct Config {
     pub initial_auth: bool,
     /// The file of the audit log. It is rotated like `log_targets`.
     pub audit_log: Option<PathBuf>,
+    /// The audit log also records permitted reads of keys with these prefixes.
+    pub audit_read_prefixes: Vec<String>,
     /// Allowed origins of cross-origin requests. Empty allows all.
     pub cors: Vec<String>,
     /// Allowed `Host` names of HTTP requests without TLS. Empty allows all.

@@ -1,4 +1,4 @@
-//! The audit log (`--audit-log`): one JSON line for each change, login, snapshot and refusal.
+//! The audit log (`--audit-log`): one JSON line for each change, login, snapshot, refusal and chosen read.
 //!
 //! ```text
 //!   front end ── caller, keys, response ──▶ Entry ◀── outcome of the proposal ── Store

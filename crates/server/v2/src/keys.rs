@@ -58,6 +58,7 @@ async fn serve(
         Request::Wait { path, is_recursive, index, is_stream } => {
             let filter = Filter { path, is_recursive };
             let who = credentials.permit(|who| filter.is_allowed(who)).await?;
+            audited::read(handle, &filter.path, is_recursive);
             let started = who.view.revision();
             (wait::respond(credentials, who, filter, index, is_stream).await?, started)
         }
@@ -84,6 +85,7 @@ async fn get(
         }
     };
     let Identified { view, caller, .. } = credentials.permit(may_read).await?;
+    audited::read(handle, path, is_recursive);
     let flow = credentials.flow.with_user(&caller.user);
     let index = view.revision();
     let node = Lookup::new(handle, &view, path).and_then(Lookup::found).map_err(|error| error.at(index))?;

@@ -43,6 +43,7 @@ use http::header::LOCATION;
 use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use net::page::{self, Body, full_body};
 use node::Handle;
+use std::sync::Arc;
 use syntax::go;
 
 /// The prefix of all paths of this API.
@@ -57,7 +58,14 @@ pub fn may_wait(uri: &Uri) -> bool {
 }
 
 /// Answers a request whose path begins with [`PREFIX`]. `common_name` is the user of a verified client certificate.
-pub async fn answer(handle: &Handle, flow: &Flow, common_name: Option<&str>, request: Request<Body>) -> Response<Body> {
+/// `serial` names the certificate in the audit log.
+pub async fn answer(
+    handle: &Handle,
+    flow: &Flow,
+    common_name: Option<&str>,
+    serial: Option<&Arc<str>>,
+    request: Request<Body>,
+) -> Response<Body> {
     let Ok(path) = go::query::unescape_path(request.uri().path()) else {
         return page::error(StatusCode::BAD_REQUEST, "400 Bad Request").map(full_body);
     };
@@ -68,7 +76,7 @@ pub async fn answer(handle: &Handle, flow: &Flow, common_name: Option<&str>, req
     match &handle.settings().audit {
         None => route(&credentials, &path, request).await,
         Some(log) => {
-            let entry = audited::begin(log, flow, common_name, request.method(), &path);
+            let entry = audited::begin(log, flow, request.method(), &path).with_certificate(common_name, serial);
             Box::pin(audited::serve(entry, route(&credentials, &path, request))).await
         }
     }

@@ -116,7 +116,8 @@ impl Site {
             _ if head.method == Method::OPTIONS => Response::new(full_body(Bytes::new())),
             _ if settings.enable_v2 && head.uri.path().starts_with(v2::PREFIX) => {
                 let request = Request::from_parts(head, body);
-                Box::pin(v2::answer(&self.handle, &self.client.flow, common_name, request)).await
+                let serial = self.client.certificate_serial.as_ref();
+                Box::pin(v2::answer(&self.handle, &self.client.flow, common_name, serial, request)).await
             }
             (_, Some(clean)) => redirect(&clean).map(full_body),
             (Some(gateway), _) if is_for_gateway => gateway.answer(Request::from_parts(head, body)).await,
@@ -136,7 +137,9 @@ impl Site {
         if let Some(log) = &self.handle.settings().audit {
             let reason = String::from_utf8_lossy(refusal.body()).trim().lines().next().unwrap_or_default().to_owned();
             let entry = log.entry(self.client.flow.address(), "http", Name::Step("Request"));
-            entry.with_certificate(self.client.common_name.as_deref()).end(Verdict::Refused(reason));
+            entry
+                .with_certificate(self.client.common_name.as_deref(), self.client.certificate_serial.as_ref())
+                .end(Verdict::Refused(reason));
         }
         refusal.map(full_body)
     }

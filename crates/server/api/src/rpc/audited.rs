@@ -2,11 +2,15 @@
 //!
 //! Every call has an entry, which the gate, the handler and the proposal reach as the [`current`] one. A call that
 //! changes something gets one line with its result. Any other call gets a line for each request that is [`refused`],
-//! and for each [`step`] that writes.
+//! for each [`step`] that writes, and for each [`permitted`] read below `--audit-read-prefixes`.
+//!
+//! A range is the exception: it gets an [`entry`] only when it needs a line, so that other ranges cost nothing.
 
 mod describe;
+mod reads;
 
 pub(super) use describe::{admitted_txn, identify_login, lease, revocation};
+pub(super) use reads::{is_recorded_read, lease_keys, permitted};
 
 use crate::client::Client;
 use bytes::Bytes;
@@ -25,6 +29,27 @@ pub(super) fn current(handle: &Handle) -> Option<Entry> {
     handle.settings().audit.as_ref().and_then(|_| audit::current())
 }
 
+/// The same, or a new one if the call is a range.
+pub(super) fn entry(access: Access<'_>, client: &Client) -> Option<Entry> {
+    let log = access.handle.settings().audit.as_ref()?;
+    Some(audit::current().unwrap_or_else(|| begin(log, access, client, Name::Rpc("KV", "Range"))))
+}
+
+fn begin(log: &Log, access: Access<'_>, client: &Client, name: Name) -> Entry {
+    let via = match client {
+        Client { is_archiver: true, .. } => "archiver",
+        Client { is_console: true, .. } => "console",
+        Client { uses_gateway: true, .. } => "gateway",
+        _ => "grpc",
+    };
+    let entry = log.entry(client.flow.address(), via, name);
+    let entry = entry.with_certificate(client.certificate_name.as_deref(), client.certificate_serial.as_ref());
+    if !matches!(access.credentials, Credentials::CommonName(_)) {
+        entry.identify("");
+    }
+    entry
+}
+
 /// Adds to the entry of the call that is being served.
 pub(super) fn describe(handle: &Handle, add: impl FnOnce(&mut Details)) {
     if let Some(entry) = current(handle) {
@@ -41,17 +66,8 @@ pub(super) fn call<'a, T: Send + 'a>(
     message: Bytes,
     served: BoxFuture<'a, Result<T, Status>>,
 ) -> BoxFuture<'a, Result<T, Status>> {
-    let via = match (client.is_console, client.uses_gateway) {
-        (true, _) => "console",
-        (false, true) => "gateway",
-        (false, false) => "grpc",
-    };
     let service = method.service.rsplit('.').next().unwrap_or_default();
-    let entry = log.entry(client.flow.address(), via, Name::Rpc(service, method.name));
-    let entry = entry.with_certificate(client.certificate_name.as_deref());
-    if !matches!(access.credentials, Credentials::CommonName(_)) {
-        entry.identify("");
-    }
+    let entry = begin(log, access, client, Name::Rpc(service, method.name));
     describe::call(&entry, access.handle, method.path, message);
     Box::pin(async move {
         let result = entry.scope(served).await;

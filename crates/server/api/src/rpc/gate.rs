@@ -114,10 +114,14 @@ impl<'a> Gate<'a> {
 
     async fn admit(self, need: &Need<'_>) -> Result<Permit<'a>, Error> {
         let Some(operation) = need.operation().filter(|_| !self.access.is_unrestricted(need.freshness)) else {
+            if let Some(operation) = need.operation() {
+                audited::permitted(self.access, self.client, "", operation);
+            }
             return Ok(Permit { gate: self, caller: Caller::default(), user_flow: None });
         };
         match Box::pin(self.authorize(operation, need.freshness)).await {
             Ok((caller, _)) => {
+                audited::permitted(self.access, self.client, &caller.user, operation);
                 Ok(Permit { gate: self, user_flow: Some(self.client.identified_as(&caller.user)), caller })
             }
             Err(Error::Refused(refusal)) if refusal != Refusal::InvalidAuthToken => {
@@ -130,16 +134,16 @@ impl<'a> Gate<'a> {
     /// [`Access::authorize`], which also reports the caller or the refusal to the audit log.
     async fn authorize(self, operation: Operation<'_>, freshness: Freshness) -> Result<(Caller, View), Error> {
         let decided = self.access.authorize(operation, freshness).await;
-        if let Some(entry) = audited::current(self.access.handle) {
-            match &decided {
-                Ok((caller, _)) if caller.user.is_empty() => {}
-                Ok((caller, _)) => entry.identify(&caller.user),
-                Err(Error::Refused(refusal)) => {
+        match &decided {
+            Ok((caller, _)) if caller.user.is_empty() => {}
+            Ok((caller, _)) => audited::current(self.access.handle).iter().for_each(|it| it.identify(&caller.user)),
+            Err(Error::Refused(refusal)) => {
+                if let Some(entry) = audited::entry(self.access, self.client) {
                     entry.identify(&Box::pin(self.access.user()).await);
                     audited::refused(&entry, operation, refusal.message());
                 }
-                Err(_) => {}
             }
+            Err(_) => {}
         }
         decided
     }
@@ -285,7 +289,8 @@ impl<'a> Permit<'a> {
             if !is_current || !self.is_ahead_of(&view) {
                 return Ok(view);
             }
-            if let Some(entry) = audited::current(self.handle()) {
+            if let Some(entry) = audited::entry(self.gate.access, self.gate.client) {
+                entry.identify(&self.caller.user);
                 audited::refused(&entry, operation, Refusal::AuthOldRevision.message());
             }
             Err(Refusal::AuthOldRevision.into())

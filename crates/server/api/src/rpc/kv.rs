@@ -22,7 +22,9 @@ use store::{ReadError, Refusal, Reply, check};
 
 /// The fast path for a small, cached, serializable range while authentication is off. Returns `None` in any other case.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
-    if !request.serializable {
+    let operation = Operation::Read { key: &request.key, range_end: &request.range_end };
+    // The gate writes the line of a read.
+    if !request.serializable || audited::is_recorded_read(handle, operation) {
         return None;
     }
     let started = Instant::now();

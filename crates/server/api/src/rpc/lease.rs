@@ -127,6 +127,7 @@ pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiv
     let found =
         handle.time_to_live(permit.flow(), request.id, request.keys).await.map_err(|error| status_of(&error))?;
     check_keys(&mut permit, &found.keys).await.map_err(|error| status_of(&error))?;
+    audited::lease_keys(handle, request.id, &found.keys);
     let header = handle.header(handle.revision());
     let response = LeaseTimeToLiveResponse {
         header: Some(wire_header(&header)),

@@ -110,7 +110,7 @@ impl Router {
         Box::pin(async move { checked.await.inspect_err(|_| answer::count_refusal(&self.handle, path, message)) })
     }
 
-    /// As [`Router::start_traced`], with an entry in the audit log if there is one.
+    /// As [`Router::start_traced`], with an entry in the audit log if there is one. The gate records ranges itself.
     fn start_audited<'a>(
         &'a self,
         index: usize,
@@ -118,7 +118,9 @@ impl Router {
         message: Bytes,
     ) -> Result<Started<'a>, Status> {
         let method = &METHODS[index];
-        let Some(log) = &self.handle.settings().audit else { return self.start_traced(method.path, metadata, message) };
+        let Some(log) = self.handle.settings().audit.as_ref().filter(|_| method.path != path::RANGE) else {
+            return self.start_traced(method.path, metadata, message);
+        };
         let pending = match self.start_traced(method.path, metadata, message.clone()) {
             Ok(Started::Pending(pending)) => pending,
             Err(status) => Box::pin(std::future::ready(Err(status))),

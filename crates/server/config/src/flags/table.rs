@@ -345,6 +345,7 @@ pub const FLAGS: &[Flag] = &[
     works(Logging, "log-level", Level, "info", "Configures log level. Only supports debug, info, warn, error, dpanic, panic, or fatal, in any letter case."),
     works(Logging, "log-format", OneOf(&["json", "console", ""]), "json", "Configures log format. Only supports json, console."),
     works(Logging, "audit-log", Text, "", "Path to a file that gets a JSON line for each change, login, snapshot and refusal."),
+    works(Logging, "audit-read-prefixes", List, "", "Comma-separated key prefixes below which --audit-log also records permitted reads."),
     works(Logging, "enable-log-rotation", Bool, "false", "Enable log rotation of a single log-outputs file target, and of --audit-log."),
     works(Logging, "log-rotation-config-json", Text, "{\"maxsize\": 100, \"maxage\": 0, \"maxbackups\": 0, \"localtime\": false, \"compress\": false}", "Configures log rotation if enabled with a JSON logger config."),
 

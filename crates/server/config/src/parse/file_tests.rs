@@ -492,6 +492,7 @@ fn companions(flag: &Flag) -> &'static [&'static str] {
         "issuer-file" => &["cert-file", "key-file"],
         "peer-issuer-file" => &["peer-cert-file", "peer-key-file"],
         "initial-auth" => &["client-cert-auth"],
+        "audit-read-prefixes" => &["audit-log"],
         "archive-args" => &["archive-location"],
         name if name.starts_with("discovery-") => {
             &["discovery-token", "discovery-endpoints", "discovery-cert", "discovery-key"]

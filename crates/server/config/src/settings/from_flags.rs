@@ -98,6 +98,7 @@ impl Config {
             auth: auth::settings(values, read, records)?,
             initial_auth: values.boolean("initial-auth"),
             audit_log: security::path(values, "audit-log"),
+            audit_read_prefixes: security::list(values, "audit-read-prefixes"),
             cors: url::to_strings(&values.urls("cors")),
             host_whitelist: host_whitelist(values),
             enable_grpc_gateway: values.boolean("enable-grpc-gateway"),
@@ -192,6 +193,9 @@ impl Config {
             && !self.audit_log.as_ref().is_some_and(|path| path.starts_with("/dev"))
         {
             return Err(format!("--audit-log takes a path, such as audit.log or /dev/stdout, and not {word:?}"));
+        }
+        if self.audit_log.is_none() && !self.audit_read_prefixes.is_empty() {
+            return Err("--audit-read-prefixes needs --audit-log".to_owned());
         }
         if self.archive_location.is_none() && !self.archive_args.is_empty() {
             return Err("--archive-args needs --archive-location".to_owned());

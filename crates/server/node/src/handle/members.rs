@@ -239,10 +239,18 @@ impl Handle {
         match self.try_promotion(id).await {
             Ok(_) => {
                 metrics::promoted(None);
+                self.audit_own_action("Cluster.MemberPromote", &[("member", &id.hex())]);
                 Ok(true)
             }
             Err(Error::Unavailable(Unavailable::LearnerNotReady)) => Ok(false),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Records a change that no client has requested, if there is an audit log.
+    pub(crate) fn audit_own_action(&self, call: &'static str, fields: &[(&'static str, &str)]) {
+        if let Some(log) = &self.0.settings.audit {
+            log.own_action(call, fields);
         }
     }
 

@@ -32,9 +32,9 @@ impl Handle {
                     "replacing a member that has lost its data"
                 );
             }
-            match self.propose_change(|id| change.encode(id)).await {
+            match self.propose_replacement(&change).await {
                 // A refusal means that another change came first.
-                Ok(_) | Err(Error::Refused(_)) => {}
+                Ok(()) | Err(Error::Refused(_)) => {}
                 Err(error) => return Err(RejoinError::Failed(error.to_string())),
             }
         }
@@ -71,6 +71,21 @@ impl Handle {
     pub(crate) async fn add_successor(&self) -> Result<(), Error> {
         self.linearizable().await?;
         let Some(change) = rejoin::addition(self.view().roster(), self.0.settings.max_learners) else { return Ok(()) };
-        self.propose_change(|id| change.encode(id)).await.map(drop)
+        self.propose_replacement(&change).await
+    }
+
+    async fn propose_replacement(&self, change: &Change) -> Result<(), Error> {
+        self.propose_change(|id| change.encode(id)).await?;
+        match change {
+            Change::Remove { old, successor } => self.audit_own_action(
+                "Cluster.MemberRemove",
+                &[("member", &old.hex()), ("successor", &successor.id.hex())],
+            ),
+            Change::Add(new, _) => self.audit_own_action(
+                "Cluster.MemberAdd",
+                &[("member", &new.id.hex()), ("peer_urls", &new.peer_urls.join(","))],
+            ),
+        }
+        Ok(())
     }
 }

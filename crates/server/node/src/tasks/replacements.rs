@@ -34,10 +34,11 @@ pub async fn complete_replacements(handle: Handle) {
         if must_add && let Err(error) = handle.add_successor().await {
             tracing::debug!(%error, "the successor of a lost member was not added");
         }
-        if let Some(id) = cancelled
-            && let Err(error) = handle.remove_member(id).await
-        {
-            tracing::debug!(%error, "the cancelled successor of a lost member was not removed");
+        if let Some(id) = cancelled {
+            match handle.remove_member(id).await {
+                Ok(_) => handle.audit_own_action("Cluster.MemberRemove", &[("member", &id.hex())]),
+                Err(error) => tracing::debug!(%error, "the cancelled successor of a lost member was not removed"),
+            }
         }
         for id in learners.into_iter().filter(|&id| handle.peers().active_since(id).is_some()) {
             match handle.promote_if_caught_up(id).await {

@@ -19,6 +19,8 @@ thread_local! {
 
 /// A longer buffer is freed after its line.
 const LINE_BYTES_KEPT: usize = 16 << 10;
+/// The `via` of an action without a client.
+const MEMBER: &str = "member";
 
 /// The entry of the call that is being served.
 pub fn current() -> Option<Entry> {
@@ -37,7 +39,7 @@ pub enum Name {
     Rpc(&'static str, &'static str),
     /// An HTTP method and the start of its path.
     Http(&'static str, &'static str),
-    /// A step before any call.
+    /// A step before any call, or an action of the member itself.
     Step(&'static str),
 }
 
@@ -77,6 +79,7 @@ struct Call {
 #[derive(Debug, Default)]
 struct State {
     certificate: String,
+    serial: Option<Arc<str>>,
     /// `None` if the certificate names the user.
     user: Option<String>,
     is_recorded: bool,
@@ -90,12 +93,22 @@ impl Log {
     pub fn entry(&self, address: Option<IpAddr>, via: &'static str, name: Name) -> Entry {
         Entry(Arc::new(Call { log: self.clone(), address, via, name, state: Mutex::default() }))
     }
+
+    /// Records what the member has done by itself.
+    pub fn own_action(&self, call: &'static str, fields: &[(&'static str, &str)]) {
+        let entry = self.entry(None, MEMBER, Name::Step(call));
+        entry.record(|details| fields.iter().for_each(|&(name, text)| details.text(name, text)));
+        entry.end(Verdict::Ok);
+    }
 }
 
 impl Entry {
-    /// Sets the common name of the client's certificate. It is the user until another is [identified](Entry::identify).
-    pub fn with_certificate(self, common_name: Option<&str>) -> Entry {
-        common_name.unwrap_or_default().clone_into(&mut self.state().certificate);
+    /// Sets the client's certificate. Its common name is the user until another is [identified](Entry::identify).
+    pub fn with_certificate(self, common_name: Option<&str>, serial: Option<&Arc<str>>) -> Entry {
+        let mut state = self.state();
+        common_name.unwrap_or_default().clone_into(&mut state.certificate);
+        state.serial = serial.cloned();
+        drop(state);
         self
     }
 
@@ -114,7 +127,12 @@ impl Entry {
     pub fn step(&self) -> Entry {
         let (Call { log, address, via, name, .. }, own) = (&*self.0, self.state());
         let step = log.entry(*address, via, *name);
-        *step.state() = State { certificate: own.certificate.clone(), user: own.user.clone(), ..State::default() };
+        *step.state() = State {
+            certificate: own.certificate.clone(),
+            serial: own.serial.clone(),
+            user: own.user.clone(),
+            ..State::default()
+        };
         step
     }
 
@@ -176,9 +194,13 @@ impl Call {
         if state.user.is_some() && !state.certificate.is_empty() {
             bytes(out, "certificate", state.certificate.as_bytes());
         }
+        if let Some(serial) = &state.serial {
+            bytes(out, "certificate_serial", serial.as_bytes());
+        }
         out.push_str(r#","address":""#);
         match self.address {
             Some(address) => write!(out, "{address}").expect("a string accepts any text"),
+            None if self.via == MEMBER => {}
             None => out.push_str("unix"),
         }
         out.extend([r#"","via":""#, self.via, r#"","call":""#]);

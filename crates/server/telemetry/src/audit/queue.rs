@@ -34,7 +34,10 @@ static LOST: LazyLock<IntCounter> = LazyLock::new(|| {
 #[derive(Clone, Debug)]
 pub struct Log(Arc<Owner>);
 
-struct Owner(Arc<Queue>);
+struct Owner {
+    queue: Arc<Queue>,
+    read_prefixes: Vec<String>,
+}
 
 #[derive(Default)]
 struct Queue {
@@ -61,7 +64,7 @@ impl Log {
     ///
     /// # Errors
     /// If the file cannot be opened or the thread cannot start.
-    pub fn open(path: &Path, rotation: Option<&Rotation>) -> io::Result<Log> {
+    pub fn open(path: &Path, rotation: Option<&Rotation>, read_prefixes: &[String]) -> io::Result<Log> {
         let never =
             Rotation { max_bytes: u64::MAX, max_days: None, max_files: None, is_local_time: false, compresses: false };
         let file = Rotating::open(path, rotation.unwrap_or(&never))?;
@@ -69,12 +72,23 @@ impl Log {
         let queue = Arc::new(Queue::default());
         let shared = queue.clone();
         std::thread::Builder::new().name("audit".to_owned()).spawn(move || shared.drive(file))?;
-        Ok(Log(Arc::new(Owner(queue))))
+        Ok(Log(Arc::new(Owner { queue, read_prefixes: read_prefixes.to_vec() })))
+    }
+
+    /// Whether any permitted read is recorded.
+    pub fn records_reads(&self) -> bool {
+        !self.0.read_prefixes.is_empty()
+    }
+
+    /// Whether a key or a range, as on the wire, overlaps one of `--audit-read-prefixes`.
+    pub fn records_read(&self, key: &[u8], range_end: &[u8]) -> bool {
+        let contains = |prefix: &[u8]| key < prefix && (range_end == b"\0" || prefix < range_end);
+        self.0.read_prefixes.iter().map(String::as_bytes).any(|prefix| key.starts_with(prefix) || contains(prefix))
     }
 
     /// Waits briefly until the queued lines are written.
     pub fn flush(&self) {
-        let queue = &self.0.0;
+        let queue = &self.0.queue;
         let state = queue.state();
         let last = state.taken + u64::from(!state.lines.is_empty());
         let waited = queue.written.wait_timeout_while(state, FLUSH_TIMEOUT, |state| state.finished < last).1;
@@ -85,7 +99,7 @@ impl Log {
 
     /// Queues a line with the current time and `fields`, which begin with a comma.
     pub(super) fn push(&self, fields: &str) {
-        let queue = &self.0.0;
+        let queue = &self.0.queue;
         let mut state = queue.state();
         if state.lines.len() >= QUEUE_BYTES_MAX {
             state.dropped += 1;
@@ -118,8 +132,8 @@ impl std::fmt::Debug for Owner {
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        self.0.state().is_closed = true;
-        self.0.pushed.notify_one();
+        self.queue.state().is_closed = true;
+        self.queue.pushed.notify_one();
     }
 }
 

@@ -157,7 +157,17 @@ pub(super) fn operation(out: &mut Details, operation: Operation<'_>) {
     }
 }
 
-/// Whether a description has the comparisons and ranges of a transaction.
+/// Like [`operation`], and also lists what a write reads with `prev_kv`.
+pub(super) fn with_reads(out: &mut Details, request: Operation<'_>) {
+    operation(out, request);
+    match request {
+        Operation::Put(put) if put.prev_kv => out.key("read", &put.key, &[], None),
+        Operation::DeleteRange(delete) if delete.prev_kv => out.key("read", &delete.key, &delete.range_end, None),
+        _ => {}
+    }
+}
+
+/// Whether a description has the comparisons, ranges and `prev_kv` of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reads {
     Listed,
@@ -177,8 +187,18 @@ fn txn(out: &mut Details, request: &TxnRequest, outer: Option<Branch>, reads: Re
             match request {
                 Request::RequestRange(range) if has_reads => out.key("read", &range.key, &range.range_end, branch),
                 Request::RequestRange(_) => {}
-                Request::RequestPut(put) => out.key("put", &put.key, &[], branch),
-                Request::RequestDeleteRange(delete) => out.key("delete", &delete.key, &delete.range_end, branch),
+                Request::RequestPut(put) => {
+                    out.key("put", &put.key, &[], branch);
+                    if has_reads && put.prev_kv {
+                        out.key("read", &put.key, &[], branch);
+                    }
+                }
+                Request::RequestDeleteRange(delete) => {
+                    out.key("delete", &delete.key, &delete.range_end, branch);
+                    if has_reads && delete.prev_kv {
+                        out.key("read", &delete.key, &delete.range_end, branch);
+                    }
+                }
                 Request::RequestTxn(inner) => txn(out, inner, branch, reads),
             }
         }

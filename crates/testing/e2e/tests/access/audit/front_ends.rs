@@ -6,9 +6,10 @@ use crate::permissions::requests::PASSWORD;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use client::{Client, Config, Connector, Tls};
 use serde_json::json;
+use std::process::Command;
 use testkit::certificates::Certificates;
 use testkit::http1::{self, request};
-use testkit::{Cluster, Member, Ports, TIMEOUT, new_directory, our_program, v2};
+use testkit::{Cluster, Member, Ports, TIMEOUT, command, new_directory, our_program, v2};
 
 const CONSOLE: (&str, &str) = ("x-quorate-console", "1");
 
@@ -123,7 +124,7 @@ async fn a_certificate_names_the_user_and_refused_handshakes_are_recorded() {
     let mut cluster = Cluster { directory, members, ports };
     cluster.members[0].disable_syncs();
     cluster.members[0].add_mutual_tls_flags(&files.authority, &files.member);
-    cluster.members[0].flags(&[&log.flag(), "--bcrypt-cost=4"]);
+    cluster.members[0].flags(&[&log.flag(), "--bcrypt-cost=4", "--enable-console", v2::ENABLE]);
     cluster.start_all();
     cluster.leader().await;
     let (member, client) = (&cluster.members[0], cluster.client());
@@ -132,10 +133,24 @@ async fn a_certificate_names_the_user_and_refused_handshakes_are_recorded() {
         Some(http1::send(stream, request("POST", "/v3/kv/put", &[], put_body("a"))).await.ok()?.status.as_u16())
     };
 
+    let printed = command::succeed(
+        Command::new("openssl").args(["x509", "-noout", "-serial", "-in"]).arg(&files.good.certificate),
+        b"",
+    );
+    let serial = printed.trim().trim_start_matches("serial=").to_lowercase();
     client.kv().put("a", "").await.expect("a put");
-    log.expect(json!({"via": "grpc", "user": "friend", "revision": 2})).await;
+    log.expect(json!({"via": "grpc", "user": "friend", "revision": 2, "certificate_serial": serial})).await;
     assert_eq!(post(member.client_url(), Some(&files.good)).await, Some(200));
-    log.expect(json!({"via": "gateway", "certificate": "friend", "revision": 3})).await;
+    log.expect(json!({"via": "gateway", "certificate": "friend", "revision": 3, "certificate_serial": serial})).await;
+    for (via, request) in [
+        ("console", request("POST", "/console/api/v3/kv/put", &[CONSOLE], put_body("a"))),
+        ("v2", v2::request("PUT /k value=value", &[])),
+    ] {
+        let connector =
+            Connector::new(&member.client_url(), Some(&tls(Some(&files.good))), TIMEOUT).expect("valid files");
+        http1::send(connector.connect().await.expect("a connection"), request).await.expect("a response");
+        log.expect(json!({"via": via, "user": "friend", "certificate_serial": serial})).await;
+    }
     for pair in [None, Some(&files.expired), Some(&files.foreign)] {
         assert_eq!(post(member.peer_url(), pair).await, None, "the peer port records nothing");
         assert_eq!(post(member.client_url(), pair).await, None);
@@ -150,8 +165,10 @@ async fn a_certificate_names_the_user_and_refused_handshakes_are_recorded() {
     log.skip_to("Auth.AuthEnable").await;
     client.kv().put("a", "").await.expect_err("the user does not exist");
     log.expect(json!({"via": "grpc", "user": "friend", "error": DENIED})).await;
+    client.kv().get("a").await.expect_err("the user does not exist");
+    log.expect(json!({"call": "KV.Range", "user": "friend", "error": DENIED, "certificate_serial": serial})).await;
     assert_eq!(post(member.client_url(), Some(&files.good)).await, Some(400), "the gateway refuses a common name");
-    log.expect(json!({"via": "http", "call": "Request", "result": "refused"})).await;
+    log.expect(json!({"via": "http", "call": "Request", "result": "refused", "certificate_serial": serial})).await;
     let credentials = Some(client::Credentials::User { name: "root".into(), password: PASSWORD.into() });
     let config = Config { tls: member.tls.clone(), credentials, ..Config::to([member.client_url()]) };
     Client::new(config).expect("valid files").log_in().await.expect("the password is right");

@@ -5,4 +5,6 @@ mod fixture;
 mod front_ends;
 pub mod log;
 mod output;
+mod own_actions;
+mod reads;
 mod revisions;
