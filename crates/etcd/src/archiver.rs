@@ -5,23 +5,24 @@
 //! harm. One that fails is not stopped, because it holds the changes that wait for their upload.
 
 pub(crate) mod bootstrap;
+mod launcher;
 
+use self::launcher::{Launcher, Process};
 use archive::write::Health;
 use backoff::Backoff;
 use cmdline::archive_flags::PARENT_PID_VARIABLE;
 use config::Config;
 use futures_util::future::BoxFuture;
 use member::ids::MemberId;
+use net::Edge;
 use node::Handle;
-use quorate::program::{Archiver, archiver_pair};
+use quorate::program::Archiver;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-use syntax::url;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
@@ -36,26 +37,37 @@ const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::f
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Begins when the member is `ready`. Returns `None` without the flag.
-pub(crate) fn start(config: &Config, handle: &Handle, ready: BoxFuture<'static, ()>) -> Option<Archiver> {
+pub(crate) fn start(
+    config: &Config,
+    handle: &Handle,
+    edge: &Arc<Edge>,
+    ready: BoxFuture<'static, ()>,
+) -> Option<Archiver> {
     let location = config.archive_location.as_ref()?;
     api::set_archiver(handle, "");
-    let (command, handle, (stop, stopped)) = (command(config, location), handle.clone(), oneshot::channel());
+    let launcher = Launcher::new(config, location, edge);
+    let (handle, (stop, stopped)) = (handle.clone(), oneshot::channel());
     let task = tokio::spawn(async move {
         let mut child = None;
         tokio::select! {
-            () = supervise(command, &handle, ready, &mut child) => {}
+            () = supervise(launcher, &handle, ready, &mut child) => {}
             _ = stopped => terminate(child).await,
         }
     });
     Some(Archiver { stop, task })
 }
 
-async fn supervise(mut command: Command, handle: &Handle, ready: BoxFuture<'static, ()>, child: &mut Option<Child>) {
+async fn supervise(
+    mut launcher: Launcher,
+    handle: &Handle,
+    ready: BoxFuture<'static, ()>,
+    child: &mut Option<Process>,
+) {
     ready.await;
     loop {
         until_turn(handle, Turn::Own).await;
         tokio::select! {
-            () = keep_running(&mut command, handle, child) => {}
+            () = keep_running(&mut launcher, handle, child) => {}
             () = until_turn(handle, Turn::Other) => {}
         }
         tracing::info!("stopping the archiver, because another member runs it");
@@ -101,12 +113,14 @@ fn earlier_voters(handle: &Handle) -> Option<Vec<MemberId>> {
 }
 
 /// Never returns.
-async fn keep_running(command: &mut Command, handle: &Handle, child: &mut Option<Child>) {
+async fn keep_running(launcher: &mut Launcher, handle: &Handle, child: &mut Option<Process>) {
     let mut pause = Duration::ZERO;
     loop {
         let started_at = Instant::now();
-        let ended = async { observe(child.insert(command.spawn()?), handle).await };
+        let ended = async { observe(&mut child.insert(launcher.spawn(handle)?).child, handle).await };
         let error = ended.await.unwrap_or_else(|error: io::Error| error.to_string());
+        // Another process can get its pid from now on.
+        *child = None;
         tracing::error!(error, "the archiver does not run; starting it again. Its last line on stderr has the cause");
         api::set_archiver(handle, &error);
         pause = if started_at.elapsed() > BACKOFF.max { BACKOFF.min } else { BACKOFF.after(pause) };
@@ -131,8 +145,8 @@ async fn observe(child: &mut Child, handle: &Handle) -> io::Result<String> {
     Ok(if cause.is_empty() { status.to_string() } else { format!("{cause} ({status})") })
 }
 
-async fn terminate(child: Option<Child>) {
-    let Some(mut child) = child else { return };
+async fn terminate(mut process: Option<Process>) {
+    let Some(Process { child, .. }) = &mut process else { return };
     if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
         let _ = kill_process(pid, Signal::TERM);
     }
@@ -140,33 +154,6 @@ async fn terminate(child: Option<Child>) {
         tracing::warn!("the archiver has not stored its last changes in time");
         drop(child.kill().await);
     }
-}
-
-fn command(config: &Config, location: &str) -> Command {
-    // The link still works after an upgrade has replaced the file.
-    let link = Some(PathBuf::from("/proc/self/exe")).filter(|link| link.exists());
-    let mut command = Command::new(link.or_else(|| std::env::current_exe().ok()).unwrap_or_else(|| "etcdctl".into()));
-    command.arg0("etcdctl").args(["archive", "run"]).args(&config.archive_args).args(["--", location]);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).env_remove("NOTIFY_SOCKET");
-    command.env(PARENT_PID_VARIABLE, std::process::id().to_string());
-    let mut variables = vec![("endpoints", url::to_strings(&config.advertise_client_urls).join(",").into())];
-    if let Some(pair) = archiver_pair(config) {
-        // The shell that has started the member may be set up for another user or cluster.
-        let names = std::env::vars_os().map(|(name, _)| name);
-        names
-            .filter(|name| name.as_encoded_bytes().starts_with(b"ETCDCTL_"))
-            .for_each(|name| _ = command.env_remove(name));
-        let authority = config.security.clients.issuer.as_deref().map(Path::to_owned).unwrap_or_default();
-        variables.extend([("cacert", authority), ("cert", pair.certificate), ("key", pair.key)]);
-    }
-    command.env_remove("ETCDCTL_API").env_remove("ETCDCTL_ENDPOINTS");
-    // etcdctl refuses a flag together with its variable.
-    let is_given =
-        |flag: &str| config.archive_args.iter().any(|word| word.split('=').next() == Some(&format!("--{flag}")));
-    for (flag, value) in variables.into_iter().filter(|(flag, _)| !is_given(flag)) {
-        command.env(format!("ETCDCTL_{}", flag.to_ascii_uppercase()), value);
-    }
-    command
 }
 
 /// If this process is the archiver of a member, it exits with that member, even if that is killed.

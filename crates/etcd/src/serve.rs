@@ -5,7 +5,7 @@ use crate::signals::Signals;
 use crate::{Failure, Server, StartError, archiver, limits};
 use config::Config;
 use futures_util::future::BoxFuture;
-use net::descriptors;
+use net::{Edge, descriptors};
 use node::Handle;
 use quorate::program::{self, Archiver, Host, notify};
 use std::error::Error;
@@ -128,8 +128,14 @@ impl Host for Program {
         (self.enable_graceful_shutdown)();
     }
 
-    fn start_archiver(&self, config: &Config, handle: &Handle, ready: BoxFuture<'static, ()>) -> Option<Archiver> {
-        archiver::start(config, handle, ready)
+    fn start_archiver(
+        &self,
+        config: &Config,
+        handle: &Handle,
+        edge: &Arc<Edge>,
+        ready: BoxFuture<'static, ()>,
+    ) -> Option<Archiver> {
+        archiver::start(config, handle, edge, ready)
     }
 
     fn ready(&self) {

@@ -19,6 +19,8 @@ pub(crate) enum Location {
     Tcp(String),
     /// The path of a Unix socket.
     Unix(PathBuf),
+    /// See [`syntax::endpoint::PARENT`].
+    Parent(String),
 }
 
 impl Address {
@@ -27,6 +29,9 @@ impl Address {
         let bad = |why: &str| Error::bad_endpoint(endpoint, why);
         if endpoint.is_empty() {
             return Err(bad("it is empty"));
+        }
+        if let Some(name) = endpoint.strip_prefix(syntax::endpoint::PARENT) {
+            return Ok(Address { location: Location::Parent(name.to_owned()), is_tls: Some(false) });
         }
         let parts = syntax::endpoint::split(endpoint);
         let location = match (parts.scheme, parts.address) {
@@ -46,7 +51,7 @@ impl Address {
     /// The `:authority` of requests. For a Unix socket it is the file name, as in etcd's client.
     pub(crate) fn authority(&self) -> String {
         match &self.location {
-            Location::Tcp(host) => host.clone(),
+            Location::Tcp(host) | Location::Parent(host) => host.clone(),
             Location::Unix(path) => path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
         }
     }
@@ -85,7 +90,7 @@ mod tests {
         ] {
             let address = Address::of(endpoint).unwrap();
             let found = match &address.location {
-                Location::Tcp(host) => host.clone(),
+                Location::Tcp(host) | Location::Parent(host) => host.clone(),
                 Location::Unix(path) => path.display().to_string(),
             };
             assert_eq!(matches!(address.location, Location::Unix(_)), endpoint.starts_with("unix"), "{endpoint}");

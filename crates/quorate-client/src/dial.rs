@@ -79,7 +79,7 @@ impl Dialer {
         let (uri, origin) = match &address.location {
             Location::Tcp(host) => (format!("http://{host}"), origin.map_err(|error| bad(&error))?),
             // A file name may be invalid as a host name. The origin does not matter then.
-            Location::Unix(_) => {
+            Location::Unix(_) | Location::Parent(_) => {
                 ("http://localhost".to_owned(), origin.unwrap_or(Uri::from_static("http://localhost")))
             }
         };
@@ -156,6 +156,12 @@ impl Dialer {
                 connected.map(|io| Socket::Tcp(io.into_inner())).map_err(Reason::of_root)
             }
             Location::Unix(path) => UnixStream::connect(path).await.map(Socket::Unix).map_err(Reason::of),
+            Location::Parent(name) => {
+                let socket = UnixStream::connect(format!("\0{name}")).await.map(Socket::Unix).map_err(Reason::of)?;
+                // Anyone can take the name after the parent has exited.
+                let is_parent = socket.peer_pid() == Some(std::os::unix::process::parent_id());
+                is_parent.then_some(socket).ok_or_else(|| Reason::new("it is not a socket of the parent process"))
+            }
         }
     }
 

@@ -1,7 +1,6 @@
 //! What the programs of this project need besides the public API. It may change in any version.
 
 pub use crate::flags::parse as parse_flags;
-pub use crate::secure::renewal::archiver_pair;
 pub use crate::secure::{HTTP, HTTP1, pair};
 pub use crate::server::host::{Archiver, Host};
 pub use crate::server::lifecycle_log::closing as log_closing;

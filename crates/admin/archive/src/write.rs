@@ -109,7 +109,7 @@ async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), 
         let (began, (jobs, queue)) = (Instant::now(), unbounded_channel());
         let reason = ended_by.as_deref().unwrap_or("the archiver has started");
         context.reset();
-        let mut upkeep = Upkeep::new(context, &members.members);
+        let mut upkeep = Upkeep::new(context);
         let (ended, is_stored) = tokio::select! {
             both = async { tokio::join!(record(context, members, jobs, reason), upload::all(context, queue)) } => both,
             never = Box::pin(upkeep.repeatedly()) => never,

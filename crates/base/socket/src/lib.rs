@@ -60,6 +60,15 @@ impl Socket {
         }
     }
 
+    /// The process that has connected to a unix socket, or that listens at it.
+    pub fn peer_pid(&self) -> Option<u32> {
+        match self {
+            Socket::Tcp(_) => None,
+            // A process outside this pid namespace is reported as 0.
+            Socket::Unix(stream) => stream.peer_cred().ok()?.pid().filter(|pid| *pid > 0).map(i32::cast_unsigned),
+        }
+    }
+
     /// The local address. `None` for a unix socket.
     pub fn local(&self) -> Option<SocketAddr> {
         match self {

@@ -1,5 +1,8 @@
 //! Splits an address that is dialled. Nothing is refused here; [`Url`](crate::Url) validates the URLs of a member.
 
+/// Precedes the name of an abstract unix socket at which the parent process listens. Only a member's archiver uses it.
+pub const PARENT: &str = "parent://";
+
 /// The parts of `[scheme://][user@]host[:port][/path]`, `unix:path` or `unixs:path`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parts<'a> {

@@ -38,6 +38,8 @@ pub const RETAIN: Flag = Flag::text(
 
 /// A member passes its pid to its archiver in this variable. That archiver prints its health on standard output.
 pub const PARENT_PID_VARIABLE: &str = "QUORATE_ARCHIVER_PARENT_PID";
+/// The endpoint at which a member serves its archiver without credentials. It overrides the flags.
+pub const PARENT_ENDPOINT_VARIABLE: &str = "QUORATE_ARCHIVER_PARENT_ENDPOINT";
 
 /// The flags of all commands that read an archive.
 pub const READING: [Flag; 4] = [IDENTITY, TIMELINE, TEMP_DIR, CLOUD_CREDENTIALS];

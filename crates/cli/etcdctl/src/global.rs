@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::ArgMatches;
+use cmdline::archive_flags::PARENT_ENDPOINT_VARIABLE;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind, trimmed};
 use cmdline::format::Format;
@@ -111,6 +112,8 @@ pub struct Session {
     pub client: Client,
     /// Those of the client.
     pub credentials: Option<Credentials>,
+    /// The endpoints of the flags. Those of the client differ only in the archiver of a member.
+    pub given_endpoints: Vec<String>,
     /// Whether an endpoint uses TLS.
     pub uses_tls: bool,
     /// Logs failing endpoints while the command waits.
@@ -182,6 +185,10 @@ impl Session {
             Style { format: Format::parse(&values.text(&WRITE_OUT))?, hex: values.is_on(&HEX)?, value_only: false };
         let command_timeout = values.duration(&COMMAND_TIMEOUT)?;
         config.tls = discovery.secure(secure.tls()?);
+        let given_endpoints = config.endpoints.clone();
+        if let Ok(endpoint) = std::env::var(PARENT_ENDPOINT_VARIABLE) {
+            (config.endpoints, config.tls, config.credentials) = (vec![endpoint], None, None);
+        }
         let bad_connection = |error| match error {
             quorate_client::Error::Tls(error) => Failure::arguments(error.to_string()),
             error => Failure::from(error).exiting(Exit::BadConnection),
@@ -195,6 +202,7 @@ impl Session {
         let session = Self {
             client,
             credentials,
+            given_endpoints,
             uses_tls,
             reporter,
             style,

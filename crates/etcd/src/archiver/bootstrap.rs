@@ -6,7 +6,6 @@
 
 use archive::{Credentials, Location};
 use config::Config;
-use quorate::program::archiver_pair;
 use std::path::Path;
 use std::time::Duration;
 use syntax::shell_word;
@@ -16,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// A store that cannot be read only causes a warning. A new cluster must not depend on its backup.
 pub(crate) async fn check(config: &Config, cluster_id: u64, known: i64) -> Result<(), String> {
     // Other configurations keep etcd's behaviour.
-    let applies = archiver_pair(config).is_some() && !config.begin_anew;
+    let applies = config.security.clients.issuer.is_some() && !config.begin_anew;
     let Some(location) = config.archive_location.as_ref().filter(|_| applies) else { return Ok(()) };
     let error = match tokio::time::timeout(TIMEOUT, last_revision(config, location.clone(), cluster_id)).await {
         Ok(Ok(revision)) if revision <= known => return Ok(()),

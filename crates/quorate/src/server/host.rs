@@ -8,9 +8,10 @@ use crate::{Failure, options};
 use config::Config;
 use disk::OsDisk;
 use futures_util::future::BoxFuture;
-use net::descriptors;
+use net::{Edge, descriptors};
 use node::{Handle, Running, tasks};
 use os::threads::guarded;
+use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -62,7 +63,13 @@ pub trait Host: Send + Sync {
     }
 
     /// Starts the archiver, which waits for `ready` before it works.
-    fn start_archiver(&self, config: &Config, _handle: &Handle, _ready: BoxFuture<'static, ()>) -> Option<Archiver> {
+    fn start_archiver(
+        &self,
+        config: &Config,
+        _handle: &Handle,
+        _edge: &Arc<Edge>,
+        _ready: BoxFuture<'static, ()>,
+    ) -> Option<Archiver> {
         if config.archive_location.is_some() {
             tracing::warn!("--archive-location is ignored, because only the program etcd can start an archiver");
         }

@@ -190,7 +190,7 @@ async fn run_member(
     }
     let mut progress = state.subscribe();
     let is_ready = async move { drop(progress.wait_for(|state| state.is_ready).await) };
-    let archiver = host.start_archiver(config, &handle, Box::pin(is_ready));
+    let archiver = host.start_archiver(config, &handle, &edge, Box::pin(is_ready));
     let started = Started { member_id: handle.settings().member_id, client_urls, peer_urls };
     state.send_modify(|state| state.started = Some(Ok(started)));
 

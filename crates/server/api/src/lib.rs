@@ -24,5 +24,5 @@ mod status;
 pub use backups::set_archiver;
 pub use http::debug::profile_page;
 pub use inspection::{can_archive, serve_inspection};
-pub use listen::{Protocols, serve, serve_http};
+pub use listen::{Protocols, serve, serve_archiver, serve_http};
 pub use metrics::configure_metrics;

@@ -6,15 +6,18 @@ use crate::client::Client;
 use crate::http::{Listener, serve_non_grpc};
 use crate::limits::client_limits;
 use crate::rpc::Router;
+use bytes::Bytes;
+use fair::Flow;
 use futures_util::future::BoxFuture;
 use grpc::Limits;
 use net::connections::{CLIENTS, METRICS};
 use net::inline_poll::InlineConnection;
 use net::{Accepted, Edge, Endpoint, accept, shutdown_signal};
 use node::Handle;
-use std::future::{Future, poll_fn};
+use std::future::{Future, pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
+use store::auth::ROOT;
 use telemetry::slow;
 use tokio::sync::watch;
 
@@ -63,6 +66,15 @@ pub fn serve(
         })
         .await;
     })
+}
+
+/// Serves a connection as the user root, until it is closed. The caller must know that it is from the member's archiver.
+pub fn serve_archiver(stream: tls::Stream, handle: Handle) -> BoxFuture<'static, ()> {
+    let (flow, common_name) = (Flow::new(None).with_user(ROOT), Some(ROOT.to_owned()));
+    let client = Client { flow, common_name, is_archiver: true, ..Client::default() };
+    let limits = Limits { serves_http: false, ..client_limits(handle.settings()) };
+    let router = Arc::new(Router::new(handle, client, serve_non_grpc));
+    Box::pin(grpc::serve_connection(stream, Bytes::new(), router, limits, pending()))
 }
 
 /// Like [`serve`], but for `/metrics`, `/health` and the probes (`--listen-metrics-urls`).

@@ -37,6 +37,8 @@ pub struct Settings {
     pub temp_dir: PathBuf,
     /// The time limit of a short request to the cluster.
     pub request_timeout: Duration,
+    /// With the host name, they identify this archiver across restarts. The socket of a member changes at each.
+    pub endpoints: Vec<String>,
 }
 
 /// Something for the archiver's log.

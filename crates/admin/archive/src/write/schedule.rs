@@ -142,6 +142,7 @@ mod tests {
             retain: None,
             recipients: crate::Recipients::default(),
             may_stop_encrypting: false,
+            endpoints: Vec::new(),
             temp_dir: Default::default(),
             request_timeout: HOUR,
         }

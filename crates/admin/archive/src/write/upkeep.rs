@@ -54,8 +54,8 @@ pub struct Upkeep<'a> {
 }
 
 impl Upkeep<'_> {
-    pub fn new<'a>(context: &'a Context, members: &[Client]) -> Upkeep<'a> {
-        let endpoints: BTreeSet<&String> = members.iter().flat_map(Client::endpoints).collect();
+    pub fn new(context: &Context) -> Upkeep<'_> {
+        let endpoints: BTreeSet<&String> = context.settings.endpoints.iter().collect();
         let host = XxHash3_64::oneshot(rustix::system::uname().nodename().to_bytes());
         let place = endpoints.into_iter().fold(host, |hash, it| XxHash3_64::oneshot_with_seed(hash, it.as_bytes()));
         let heartbeat = (context.settings.interval * HEARTBEAT_INTERVALS).as_millis() as u64;

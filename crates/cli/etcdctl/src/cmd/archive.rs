@@ -105,8 +105,16 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
         ("retain", kept.as_deref().unwrap_or("as recorded").into()),
         ("encrypted", (!recipients.is_empty()).into()),
     ];
-    let settings =
-        Settings { interval, snapshot_interval, retain, recipients, may_stop_encrypting, temp_dir, request_timeout };
+    let settings = Settings {
+        interval,
+        snapshot_interval,
+        retain,
+        recipients,
+        may_stop_encrypting,
+        temp_dir,
+        request_timeout,
+        endpoints: session.given_endpoints.clone(),
+    };
     let listener = match given(&LISTEN_METRICS, matches).filter(|address| !address.is_empty()) {
         Some(address) => Some(listen(&address).await?),
         None => None,

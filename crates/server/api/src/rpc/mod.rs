@@ -10,6 +10,7 @@
 mod actor;
 mod admission;
 mod answer;
+mod archiver;
 mod attempts;
 mod audited;
 mod auth;
@@ -258,6 +259,7 @@ impl Service for Router {
     }
 
     fn find(&self, path: &str) -> Result<Method, Status> {
+        archiver::check(&self.client, path)?;
         match METHODS.iter().position(|method| method.path == path) {
             Some(index) => {
                 let method = METHODS[index];

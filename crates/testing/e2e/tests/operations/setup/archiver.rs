@@ -4,7 +4,9 @@ use super::Setup;
 use crate::guide::archive::stored;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use testkit::until;
+use testkit::{TIMEOUT, until};
+use tokio::io::AsyncReadExt;
+use tokio::net::UnixStream;
 
 /// The processes whose command line has the location of this cluster's archive.
 fn archivers(setup: &Setup) -> Vec<Pid> {
@@ -48,6 +50,57 @@ async fn it_is_restarted_and_ends_with_its_member() {
         setup.start_all().await;
         expect_archived(&setup).await;
     }
+}
+
+/// Starts one member with these `archive-args`.
+async fn start_with(title: &str, arguments: &str) -> Setup {
+    let mut setup = Setup::plan(title, &["127.0.0.1"], "--archive backup").await;
+    setup.configure(0, &format!("archive-args: [{arguments}]\n"));
+    setup.start_all().await;
+    setup
+}
+
+/// The name of the socket through which the archiver follows the first member.
+fn socket_name(setup: &Setup) -> Option<String> {
+    setup.cluster.members[0].output().split_once("parent://")?.1.split('"').next().map(str::to_owned)
+}
+
+#[tokio::test]
+async fn its_socket_serves_no_other_process() {
+    let setup = start("setup-archiver-socket", 1).await;
+    let name = until("the archiver follows its member", async || socket_name(&setup)).await;
+    let mut stream = UnixStream::connect(format!("\0{name}")).await.expect("the member listens");
+    let read = tokio::time::timeout(TIMEOUT, stream.read(&mut [0])).await.expect("the connection is closed");
+    assert_eq!(read.ok(), Some(0));
+    setup
+        .refused(&format!("ETCDCTL_ENDPOINTS=parent://{name} etcdctl get key --command-timeout 1s"), "parent process")
+        .await;
+    expect_archived(&setup).await;
+}
+
+#[tokio::test]
+async fn it_uses_the_client_port_only_with_a_certificate_of_its_own() {
+    let own = "--cert=cluster/admin/cert.pem, --key=cluster/admin/key.pem";
+    for (number, flags) in [own, "--cacert=cluster/admin/ca.pem", "'--user=backup:secret'"].into_iter().enumerate() {
+        let mut setup =
+            Setup::plan(&format!("setup-archiver-flags-{number}"), &["127.0.0.1"], "--archive backup").await;
+        let url = setup.admin("printf %s \"$ETCDCTL_ENDPOINTS\"").await;
+        setup.configure(0, &format!("archive-args: [--interval=50ms, --endpoints, '{}', {flags}]\n", url.trim()));
+        setup.start_all().await;
+        expect_archived(&setup).await;
+        assert_eq!(socket_name(&setup).is_none(), flags == own, "{flags}");
+    }
+}
+
+#[tokio::test]
+async fn it_stores_the_last_changes_when_its_member_stops() {
+    let mut setup = start_with("setup-archiver-stop", "--interval=3s").await;
+    let member = &mut setup.cluster.members[0];
+    until("a snapshot is stored", async || member.output().contains("stored a snapshot").then_some(())).await;
+    let revision = member.client().kv().put("key", "last").await.expect("a put");
+    member.signal(Signal::TERM);
+    member.ended().await;
+    stored(&setup.page, "backup", revision).await;
 }
 
 #[tokio::test]
