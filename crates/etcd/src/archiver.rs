@@ -5,9 +5,10 @@
 //! harm. One that fails is not stopped, because it holds the changes that wait for their upload.
 
 pub(crate) mod bootstrap;
+mod device;
 mod launcher;
 
-use self::launcher::{Launcher, Process};
+use self::launcher::{Launcher, Process, is_given};
 use archive::write::Health;
 use backoff::Backoff;
 use cmdline::archive_flags::PARENT_PID_VARIABLE;
@@ -45,6 +46,10 @@ pub(crate) fn start(
 ) -> Option<Archiver> {
     let location = config.archive_location.as_ref()?;
     api::set_archiver(handle, "");
+    api::set_archive_unencrypted(handle, !is_given(config, "recipient") && !is_given(config, "recipients-file"));
+    if !location.contains("://") {
+        tokio::spawn(device::watch(location.into(), config.data_dir.clone(), handle.clone()));
+    }
     let launcher = Launcher::new(config, location, edge);
     let (handle, (stop, stopped)) = (handle.clone(), oneshot::channel());
     let task = tokio::spawn(async move {

@@ -34,7 +34,18 @@ pub(crate) fn archiver(handle: &Handle) -> Archiver {
 
 /// Records that this member can run an archiver, and why that cannot archive. `failure` is empty if it can.
 pub fn set_archiver(handle: &Handle, failure: &str) {
-    locked(handle).own = Archiver { is_configured: true, failure: shortened(failure), ..Archiver::default() };
+    let mut known = locked(handle);
+    (known.own.is_configured, known.own.failure) = (true, shortened(failure));
+}
+
+/// Records whether this member's archiver would write without encryption.
+pub fn set_archive_unencrypted(handle: &Handle, is_unencrypted: bool) {
+    locked(handle).own.is_unencrypted = is_unencrypted;
+}
+
+/// Records whether it would write to the device that has this member's data.
+pub fn set_archive_on_data_disk(handle: &Handle, is_on_data_disk: bool) {
+    locked(handle).own.is_on_data_disk = is_on_data_disk;
 }
 
 /// A client has been sent a complete snapshot.

@@ -21,7 +21,7 @@ mod metrics;
 mod rpc;
 mod status;
 
-pub use backups::set_archiver;
+pub use backups::{set_archive_on_data_disk, set_archive_unencrypted, set_archiver};
 pub use http::debug::profile_page;
 pub use inspection::{can_archive, serve_inspection};
 pub use listen::{Protocols, serve, serve_archiver, serve_http};

@@ -1,10 +1,12 @@
-//! Archivers that keep failing. They are reported even while another one works, because that one may be lost next.
+//! Archivers that keep failing, and archives that are at risk.
 
-use proto::quoratepb::Finding;
-use proto::quoratepb::finding::Severity::Warning;
+use proto::quoratepb::finding::Severity::{self, Warning};
+use proto::quoratepb::{Archiver, Finding, MemberSurvey};
 
 use super::cluster::{Cluster, finding};
+use crate::words::list;
 
+/// A failure is reported even while another archiver works, because that one may be lost next.
 pub(super) fn archivers(cluster: &Cluster<'_>) -> Vec<Finding> {
     let archivers = || cluster.observed().filter_map(|(member, it)| Some((&member.name, it.archiver.as_ref()?)));
     let own = archivers().map(|(name, it)| (format!("the archiver of {name} fails"), &it.failure));
@@ -21,4 +23,27 @@ pub(super) fn archivers(cluster: &Cluster<'_>) -> Vec<Finding> {
         .into_iter()
         .map(|(summary, cause)| finding("archiver-fails", Warning, summary, cause.clone(), next))
         .collect()
+}
+
+/// The rules of `--production`. Every member counts, because its turn to archive may come.
+pub(super) fn risks(
+    survey: &[MemberSurvey],
+    report: fn(&str, Severity, &str, String, &str) -> Finding,
+) -> Vec<Finding> {
+    let names = |has_risk: fn(&Archiver) -> bool| {
+        let archivers = survey.iter().filter_map(|it| Some((&it.name, it.observation.as_ref()?.archiver.as_ref()?)));
+        let names: Vec<&str> = archivers.filter(|(_, it)| has_risk(it)).map(|(name, _)| name.as_str()).collect();
+        (!names.is_empty()).then(|| list(&names))
+    };
+    let unencrypted = names(|it| it.is_unencrypted).map(|names| {
+        let evidence = format!("there is no recipient on {names}; whoever can read the archive can read all keys");
+        let advice = "Add --recipient with a public key of age to --archive-args, and restart one member at a time";
+        report("unencrypted-archive", Warning, "the archive is not encrypted", evidence, advice)
+    });
+    let local = names(|it| it.is_on_data_disk).map(|names| {
+        let evidence = format!("on {names}, the loss of that disk destroys both");
+        let advice = "Set --archive-location to a bucket or a shared mount, and restart one member at a time";
+        report("archive-on-data-disk", Warning, "the archive is on the same disk as the data", evidence, advice)
+    });
+    unencrypted.into_iter().chain(local).collect()
 }

@@ -7,6 +7,7 @@ use proto::quoratepb::setup::{Kind, Port};
 use proto::quoratepb::{Backups, Finding, MemberSurvey, Observation, Setup};
 use syntax::Url;
 
+use super::backups;
 use super::cluster::finding;
 use crate::words::{count, duration, list};
 
@@ -50,6 +51,7 @@ pub fn production(survey: &[MemberSurvey], is_auth_enabled: Option<bool>) -> Vec
         .into_iter()
         .flatten()
         .chain(single.into_iter().flatten())
+        .chain(backups::risks(survey, report))
         .collect()
 }
 

@@ -21,7 +21,7 @@ fn deliver(operator: &System, systems: &[System], number: usize, commands: &str)
 }
 
 #[test]
-fn the_guides_set_up_a_cluster_without_findings_then_grow_and_rotate_it() {
+fn the_guides_set_up_a_cluster_then_grow_and_rotate_it() {
     let bridge = Host::bridge();
     let hosts = [11, 12, 13, 14].map(|number| bridge.attach(number));
     let boot = |host: &Host| {
@@ -38,9 +38,13 @@ fn the_guides_set_up_a_cluster_without_findings_then_grow_and_rotate_it() {
     for system in &systems[..3] {
         system.retry("systemctl is-active etcd");
     }
-    // The first backup takes a moment.
-    let report = operator.retry(&check);
-    assert!(report.contains("No findings"), "{report}");
+    // The first backup takes a moment. These hosts share no mount, and skip the optional encryption.
+    let findings = || {
+        let output = operator.try_run(&format!("{} -w json", check.trim_end()));
+        let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        report["findings"].as_array().into_iter().flatten().map(|it| it["code"].clone()).collect::<Vec<_>>()
+    };
+    poll(findings, |codes| *codes == ["unencrypted-archive", "archive-on-data-disk"]);
 
     let [add_client] = commands("setup.md", "Add an application");
     admin(&add_client);

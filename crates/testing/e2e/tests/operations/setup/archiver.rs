@@ -8,6 +8,9 @@ use testkit::{TIMEOUT, until};
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 
+/// The findings about an unencrypted archive in the directory of a test.
+pub(super) const RISKS: [&str; 2] = ["unencrypted-archive", "archive-on-data-disk"];
+
 /// The processes whose command line has the location of this cluster's archive.
 fn archivers(setup: &Setup) -> Vec<Pid> {
     let location = setup.path("backup").display().to_string();
@@ -112,6 +115,24 @@ async fn doctor_finds_members_that_would_archive_differently() {
     for setting in ["archive-location", "archive-args"] {
         setup.refused("etcdctl doctor --production", setting).await;
     }
+}
+
+#[tokio::test]
+async fn doctor_finds_an_archive_without_encryption_or_beside_the_data() {
+    let expect = async |setup: &Setup, expected: [bool; 2]| {
+        until("doctor knows the archive and its risks", async || {
+            let report = setup.admin("etcdctl doctor --production -w json || true").await;
+            let has_backup = report.contains("few-members") && !report.contains("no-backup");
+            (has_backup && RISKS.map(|code| report.contains(code)) == expected).then_some(())
+        })
+        .await;
+    };
+    let recipient = "--recipient=age1a749c53unahp6rqj8sv483rqqvh3urmqkngwtd26ealnctsdwydqhxk7v8";
+    expect(&start_with("setup-risk-disk", recipient).await, [false, true]).await;
+
+    let other_disk = tempfile::tempdir_in("/dev/shm").expect("a directory in memory");
+    let flags = format!("--archive {}", other_disk.path().display());
+    expect(&Setup::start("setup-risk-plain", 1, &flags).await, [true, false]).await;
 }
 
 mod timed {

@@ -105,14 +105,14 @@ impl Setup {
         assert!(output.contains(text), "{commands}: no {text:?} in {output}");
     }
 
-    /// Waits until `doctor --production` finds nothing but what a busy machine causes.
+    /// Waits until `doctor --production` finds nothing but what a busy machine and `--archive backup` cause.
     async fn expect_no_finding(&self) {
         until("doctor has no finding", async || {
             let report = self.admin("etcdctl doctor --production -w json 2>/dev/null || true").await;
             let report: serde_json::Value = serde_json::from_str(&report).ok()?;
             println!("{}", report["findings"]);
-            let is_slow = |it: &serde_json::Value| it["code"].as_str().is_some_and(|code| code.starts_with("slow-"));
-            report["findings"].as_array()?.iter().all(is_slow).then_some(())
+            let is_expected = |code: &str| code.starts_with("slow-") || archiver::RISKS.contains(&code);
+            report["findings"].as_array()?.iter().all(|it| it["code"].as_str().is_some_and(is_expected)).then_some(())
         })
         .await;
     }
