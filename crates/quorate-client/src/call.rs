@@ -112,23 +112,50 @@ impl Client {
     }
 
     /// A client with the same settings and its own connection to one endpoint, for requests to a specific member.
+    /// It fails like [`Client::to`].
     pub fn at(&self, endpoint: &str) -> Result<Self> {
         self.to([endpoint])
     }
 
     /// A client with the same settings and its own connections to these endpoints.
+    ///
+    /// # Errors
+    /// As for [`Client::new`]. A client that has credentials and an endpoint with TLS also refuses a new endpoint
+    /// without TLS, so that a URL from the member list cannot expose its password or token.
     pub fn to<I>(&self, endpoints: I) -> Result<Self>
     where
         I: IntoIterator,
         I::Item: Into<String>,
     {
-        Self::new(self.config_for(endpoints))
+        Self::new(self.protected_config(endpoints)?)
     }
 
     /// Like [`Client::to`], for members of the same cluster. The new client shares the auth token, and logs in at this
     /// client's endpoints. It can therefore reach a learner, which refuses logins.
     pub fn to_members(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Result<Self> {
-        Self::with_login(self.config_for(endpoints), Some(self.shared.login.clone()))
+        Self::with_login(self.protected_config(endpoints)?, Some(self.shared.login.clone()))
+    }
+
+    /// Whether this client uses TLS, and would lose it at a URL that is not among its endpoints.
+    #[doc(hidden)]
+    pub fn is_downgrade(&self, url: &str) -> bool {
+        syntax::endpoint::is_downgrade(self.endpoints(), url, self.config().tls.is_some())
+    }
+
+    fn protected_config(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Result<Config> {
+        const PLAIN: &str = "it has no TLS, so it gets the credentials only if it is among the given endpoints";
+        let mut config = self.config_for(endpoints);
+        if config.credentials.is_none() {
+            return Ok(config);
+        }
+        if let Some(url) = config.endpoints.iter().find(|url| self.is_downgrade(url)) {
+            return Err(Error::bad_endpoint(url, PLAIN));
+        }
+        // An endpoint without a scheme keeps the TLS that it has from the first one.
+        if syntax::endpoint::split(&self.endpoints()[0]).is_tls() == Some(true) {
+            config.tls.get_or_insert_default();
+        }
+        Ok(config)
     }
 
     pub(crate) fn config_for(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Config {

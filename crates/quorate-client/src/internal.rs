@@ -31,6 +31,13 @@ impl Client {
         self.elsewhere(self.endpoints().to_vec(), self.config().tls.clone(), None)
     }
 
+    /// The URLs of one member that are no downgrade. If there is none, all are returned, so that the member is not
+    /// overlooked: [`Client::to`] then refuses them if there are credentials.
+    pub fn preferred_urls<'a>(&self, urls: &'a [String]) -> Vec<&'a String> {
+        let has_choice = urls.iter().any(|url| !self.is_downgrade(url));
+        urls.iter().filter(|url| !has_choice || !self.is_downgrade(url)).collect()
+    }
+
     /// Lets members of Quorate delay events by up to 25 ms, and send several revisions in one response. That costs them
     /// less for a busy watch. etcd ignores it.
     pub fn with_watch_batches(mut self) -> Self {

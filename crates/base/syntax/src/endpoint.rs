@@ -25,6 +25,13 @@ pub fn split(endpoint: &str) -> Parts<'_> {
     Parts { scheme, address, path: if tail.starts_with('/') { tail } else { "" } }
 }
 
+/// Whether a client would lose TLS at `url`: one of its `given` endpoints has TLS, and `url` has none and is not among
+/// them. `is_tls_default` applies where the scheme does not decide.
+pub fn is_downgrade(given: &[impl AsRef<str>], url: &str, is_tls_default: bool) -> bool {
+    let is_tls = |url: &str| split(url).is_tls().unwrap_or(is_tls_default);
+    !is_tls(url) && given.iter().any(|it| is_tls(it.as_ref())) && given.iter().all(|it| it.as_ref() != url)
+}
+
 impl Parts<'_> {
     /// Whether the address is that of a unix socket.
     pub fn is_unix(&self) -> bool {

@@ -15,11 +15,11 @@ use quorate_client::{Client, Config, Credentials};
 use syntax::go;
 
 use crate::discovery::DiscoveryFlags;
-use crate::password;
 use crate::print::Style;
 use crate::reporter::Reporter;
 use crate::secure::TlsFlags;
 use crate::v2::variables;
+use crate::{folder, password};
 
 const ENDPOINTS: Flag = Flag::new("endpoints", Kind::Texts, "127.0.0.1:2379", "gRPC endpoints");
 const DEBUG: Flag = Flag::switch("debug", "print the global flags as environment variables");
@@ -114,6 +114,8 @@ pub struct Session {
     pub credentials: Option<Credentials>,
     /// The endpoints of the flags. Those of the client differ only in the archiver of a member.
     pub given_endpoints: Vec<String>,
+    /// The file of the client certificate. Empty if there is none.
+    pub certificate: String,
     /// Whether an endpoint uses TLS.
     pub uses_tls: bool,
     /// Logs failing endpoints while the command waits.
@@ -203,6 +205,7 @@ impl Session {
             client,
             credentials,
             given_endpoints,
+            certificate: values.text(&CERT),
             uses_tls,
             reporter,
             style,
@@ -268,11 +271,6 @@ pub fn record_connection(matches: &ArgMatches) {
     let security = [CACERT, CERT, KEY, INSECURE_TRANSPORT, INSECURE_SKIP_TLS_VERIFY, USER, AUTH_JWT_TOKEN];
     let given = members.into_iter().chain(security).filter(|flag| flag.is_given(matches));
     CONNECTION.get_or_init(|| given.map(|flag| (flag, value(&flag))).collect());
-}
-
-/// Whether the scheme of a URL asks for TLS.
-pub fn is_tls_url(url: &str) -> bool {
-    syntax::endpoint::split(url).is_tls() == Some(true)
 }
 
 /// Flag values from the command line or the environment.
@@ -364,7 +362,8 @@ fn assignment(name: &str, value: &str) -> String {
 
 /// Reads the environment variables of flags.
 ///
-/// Setting both a variable and its flag is a fatal error. An unknown variable causes a warning.
+/// Setting both a variable and its flag is a fatal error, except that `--endpoints` overrides the endpoints of a
+/// folder. An unknown variable causes a warning.
 fn environment(matches: &ArgMatches, shared: &[Flag]) -> Result<BTreeMap<&'static str, String>> {
     let mut found = BTreeMap::new();
     for (name, value) in std::env::vars_os() {
@@ -374,6 +373,7 @@ fn environment(matches: &ArgMatches, shared: &[Flag]) -> Result<BTreeMap<&'stati
         }
         let flag = GLOBAL.iter().chain(shared).find(|flag| variable(flag) == name);
         match flag {
+            Some(flag) if flag.name == ENDPOINTS.name && matches.contains_id(flag.name) && folder::is_loaded() => {}
             Some(flag) if matches.contains_id(flag.name) => {
                 let message = "conflicting environment variable is shadowed by corresponding \
                                command-line flag (either unset environment variable or disable \

@@ -12,8 +12,10 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod advice;
+mod certificate;
 mod cmd;
 mod discovery;
+mod folder;
 mod global;
 mod password;
 mod print;

@@ -34,6 +34,9 @@ impl TlsFlags {
         let given = [&cert, &key, &cacert].into_iter().filter(|path| !path.is_empty());
         let is_enabled = given.clone().count() > 0 || skip_verification || !insecure_transport;
         given.into_iter().try_for_each(|path| readable(path))?;
+        if !cert.is_empty() {
+            crate::certificate::check_dates(&cert, &key);
+        }
         let mut tls = Tls::default();
         tls.authorities = Some(cacert).filter(|path| !path.is_empty()).map(Into::into);
         tls.pair = Some(cert).filter(|path| !path.is_empty()).map(|cert| Pair::new(cert, key));

@@ -19,7 +19,7 @@ use syntax::shell_word;
 
 use self::probe::{Answer, probe};
 use crate::advice;
-use crate::global::{Session, is_tls_url};
+use crate::global::Session;
 
 /// Surveys a cluster, once or repeatedly.
 pub struct Surveyor {
@@ -29,9 +29,8 @@ pub struct Surveyor {
     with_password: Option<Client>,
     /// It always has the password, because a member that is stalled or cut off does not know the token.
     request: SurveyRequest,
-    /// Whether URLs other than the given endpoints get the credentials, and whether they need TLS for that.
+    /// Whether URLs other than the given endpoints get the credentials, unless that is a downgrade.
     trusts_members: bool,
-    needs_tls: bool,
     has_credentials: bool,
     /// The limit of each step.
     timeout: Duration,
@@ -57,14 +56,12 @@ impl Surveyor {
             client = client.without_credentials()?;
         }
         let (clients, members, endpoints, client_urls) = Default::default();
-        let (trusts_members, needs_tls) = (false, session.uses_tls);
         let has_credentials = session.credentials.is_some();
         Ok(Surveyor {
             client,
             with_password,
             request,
-            trusts_members,
-            needs_tls,
+            trusts_members: false,
             has_credentials,
             timeout,
             clients,
@@ -81,7 +78,7 @@ impl Surveyor {
 
     fn is_trusted(&self, url: &str) -> bool {
         self.client.endpoints().iter().any(|given| given == url)
-            || (self.trusts_members && (!self.needs_tls || is_tls_url(url)))
+            || (self.trusts_members && !self.client.is_downgrade(url))
     }
 
     /// One step: logs in if there is a password and no token yet. Fails only if a member refuses the password.
@@ -122,6 +119,8 @@ impl Surveyor {
             let text = "no member answers at the endpoints. Name running members with --endpoints. A new member \
                         serves clients only once it has a quorum; until then, name its --listen-metrics-urls. With \
                         --strict-first-start it waits for all initial members, and its log names them";
+            let is_tls = troubles.iter().any(|it| inspect::client_tls_advice(&it.reason).is_some());
+            let text = if is_tls { "no member answers at the endpoints. A certificate is refused" } else { text };
             return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });
         };
         // Endpoints of other clusters are skipped. The metrics do not tell the cluster.
@@ -146,6 +145,8 @@ impl Surveyor {
             .unwrap_or(self.members.clone());
         self.clients.clear();
         for member in &mut members {
+            // Advice names the first URL.
+            member.client_urls.sort_by_key(|url| self.client.is_downgrade(url));
             (member.observation, member.error) = match results.remove(&member.id) {
                 Some(Ok((client, answer))) => {
                     self.clients.insert(member.id, client);
@@ -165,15 +166,20 @@ impl Surveyor {
 
     /// Restricts an advised command for all members to the trusted URLs, or warns if it has no such option.
     fn protect_credentials(&self, finding: &mut Finding, members: &[MemberSurvey]) {
-        let urls = members.iter().flat_map(|member| &member.client_urls).cloned();
+        let urls = members.iter().flat_map(|member| self.client.preferred_urls(&member.client_urls)).cloned();
         let (trusted, plain): (Vec<_>, Vec<_>) = urls.partition(|url| self.is_trusted(url));
         if !self.has_credentials || plain.is_empty() {
             return;
         }
-        let (Finding { advice, command, .. }, plain) = (finding, list(&plain));
-        let is_advised = |name: &&str| command.contains(name) || advice.contains(name);
-        if let Some(name) = ["member replace", "migration status", "snapshot save"].into_iter().find(is_advised) {
-            *advice = format!("Enable TLS at {plain} first, or {name} sends your credentials in plain text. {advice}");
+        let Finding { advice, command, .. } = finding;
+        let is_advised = |text: &str| command.contains(text) || advice.contains(text);
+        let is_named = plain.iter().any(|url| is_advised(&format!("ETCDCTL_ENDPOINTS={} ", shell_word(url))));
+        let asking = ["member replace", "migration status"].into_iter().find(|name| is_advised(name));
+        let plain = list(&plain);
+        if is_named {
+            *advice = format!("Enable TLS at {plain} first, or your credentials are sent in plain text. {advice}");
+        } else if let Some(name) = asking {
+            *advice = format!("Enable TLS at {plain} first, or {name} cannot ask the member there. {advice}");
         } else if command.starts_with("etcdctl ") && command.contains(" --cluster") {
             let endpoints = if trusted.is_empty() { self.client.endpoints() } else { &trusted }.join(",");
             *command = format!("ETCDCTL_ENDPOINTS={} {}", shell_word(&endpoints), command.replace(" --cluster", ""));
@@ -203,7 +209,7 @@ impl Surveyor {
         let known = self.clients.get(&member.id);
         let urls: Vec<&String> = match known {
             Some(client) => client.endpoints().iter().collect(),
-            None => given.chain(&member.client_urls).collect(),
+            None => given.chain(self.client.preferred_urls(&member.client_urls)).collect(),
         };
         let ask_at = async |url: &String| {
             let answer = match known {

@@ -74,9 +74,11 @@ impl Upstream {
     /// Replaces the endpoints by the client URLs of the voters, at each interval. Never returns.
     pub async fn follow_members(&self, interval: Option<Duration>) {
         let Some(interval) = interval else { return std::future::pending().await };
+        // This client never connects, so the first one can close its connections when it is replaced.
+        let given = self.client().without_credentials().unwrap_or_else(|_| self.own_client());
         loop {
             tokio::time::sleep(interval).await;
-            if let Err(error) = self.sync().await {
+            if let Err(error) = self.sync(&given).await {
                 tracing::info!(%error, "Auto sync endpoints failed.");
             }
         }
@@ -96,10 +98,12 @@ impl Upstream {
         }
     }
 
-    async fn sync(&self) -> Result<(), Error> {
+    async fn sync(&self, given: &Client) -> Result<(), Error> {
         let members = self.own_client().member_list(MemberListRequest { linearizable: true }).await?.members;
         let voters = members.into_iter().filter(|member| !member.name.is_empty() && !member.is_learner);
         let mut endpoints: Vec<String> = voters.flat_map(|member| member.client_urls).collect();
+        // The calls carry the passwords and tokens of the callers.
+        endpoints.retain(|url| !given.is_downgrade(url));
         endpoints.sort();
         if endpoints != self.client().endpoints() {
             self.client.store(Arc::new(self.client().to(&endpoints)?));

@@ -195,6 +195,9 @@ pub async fn endpoints(session: &Session, matches: &ArgMatches) -> Result<Vec<St
         let what = "failed to fetch endpoints from etcd cluster member list";
         Failure::new(Exit::Error, format!("{what}: {error}")).caused_by(&error)
     })?;
-    let urls = listed.members.into_iter().flat_map(|member| member.client_urls);
-    Ok(urls.collect())
+    let urls = listed.members.iter().flat_map(|member| match session.credentials {
+        Some(_) => session.client.preferred_urls(&member.client_urls),
+        None => member.client_urls.iter().collect(),
+    });
+    Ok(urls.cloned().collect())
 }

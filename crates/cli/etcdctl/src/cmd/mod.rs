@@ -125,6 +125,10 @@ pub async fn run_and_explain(path: &[&'static CommandSpec], matches: &ArgMatches
     {
         no_leader::explain(session, &mut failure.troubles).await;
     }
+    if let (Err(failure), Some(session)) = (&result, Session::opened()) {
+        let troubles = [failure.troubles.clone(), session.client.troubles()].concat();
+        crate::certificate::explain_revocation(&session.certificate, session.client.endpoints(), &troubles);
+    }
     if let Err(failure) = &mut result
         && matches!(path[0].name(), "member" | "migration")
     {

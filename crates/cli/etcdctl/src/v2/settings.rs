@@ -147,6 +147,7 @@ async fn sync(cluster: &mut Cluster) -> Result<()> {
         ));
         return Err(failure(SERVER_ERROR, "client: no endpoints available"));
     }
+    endpoints.retain(|it| !syntax::endpoint::is_downgrade(&cluster.urls(), &it.url, cluster.tls.is_some()));
     fastrand::shuffle(&mut endpoints);
     cluster.endpoints.retain(|given| endpoints.iter().all(|synced| synced.url != given.url));
     cluster.endpoints.splice(..0, endpoints);

@@ -122,6 +122,10 @@ fn client_tls(member: &MemberSurvey) -> Option<&'static str> {
 pub fn client_tls_advice(error: &str) -> Option<&'static str> {
     if error.contains("tls: failed to verify certificate") {
         Some("Correct the member's --cert-file and --key-file and restart it, or correct your --cacert")
+    } else if error.contains("remote error: tls: expired certificate") {
+        Some("By the member's clock, your certificate or one of its authorities has expired or is not valid yet")
+    } else if error.contains("remote error: tls: revoked certificate") {
+        Some("Your certificate is revoked, so you need another one")
     } else if error.contains("remote error: tls:") && error.contains("certificate") {
         Some("Correct your --cert and --key, or correct the member's --trusted-ca-file and restart it")
     } else {

@@ -7,7 +7,7 @@ use futures_util::future::select_ok;
 use proto::etcdserverpb::{MemberListRequest, MemberPromoteResponse};
 use quorate_client::{Client, Code, Error};
 
-use crate::global::{Session, is_tls_url};
+use crate::global::Session;
 
 /// The refusal of a follower.
 pub const NOT_LEADER: &str = "etcdserver: not leader";
@@ -53,6 +53,6 @@ async fn leader(client: &Client) -> Option<Client> {
         let header = client.status().await.map_err(drop)?.header.unwrap_or_default();
         if header.member_id == id { Ok(client) } else { Err(()) }
     };
-    let urls = client.endpoints().iter().chain(advertised.filter(|url| is_tls_url(url)));
+    let urls = client.endpoints().iter().chain(advertised.filter(|url| !client.is_downgrade(url)));
     select_ok(urls.map(|url| Box::pin(ask(url)))).await.ok().map(|(leader, _)| leader)
 }

@@ -276,6 +276,16 @@ impl Replacement {
             (Err(StepError::Waiting(Waiting::Unhealthy)), Liveness::Unreachable(why))
                 if self.others_answer(old, members).await =>
             {
+                let is_plain =
+                    self.client.preferred_urls(&old.client_urls).iter().any(|url| self.client.is_downgrade(url));
+                if is_plain && self.session.credentials.is_some() {
+                    let text = format!(
+                        "the cluster refuses a new member now, and member {} cannot be asked whether it runs ({why}). \
+                         If it runs, try again. Otherwise remove it first, and then add the new one",
+                        describe(old)
+                    );
+                    return Err(Failure::new(Exit::Error, text).into());
+                }
                 out::line(&format!("Member {} does not answer ({why}): it is removed first.", describe(old)))?;
                 self.remove(old, members).await
             }

@@ -5,6 +5,7 @@
 
 mod freshness;
 mod part;
+mod source;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -56,10 +57,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         Exit::BadConnection => failure.exiting(Exit::Interrupted),
         _ => failure,
     })?;
-    let [endpoint] = session.client.endpoints() else {
-        let all = session.client.endpoints().join(" ");
-        return Err(failed(format!("snapshot must be requested to one selected node, not multiple [{all}]")));
-    };
+    let session = source::choose(session).await?;
+    let endpoint = &session.client.endpoints()[0];
     let mut cancellation = Cancellation::new(None)?;
     let mut part = Part::create(OsString::from_vec(path.clone()).into()).await?;
     log::line("info", "created temporary db file", &[("path", &part.shown())]);

@@ -28,7 +28,7 @@ pub enum Link {
 pub async fn observe(client: &Client, members: &[Member], new: u64) -> Link {
     let Ok(status) = client.status().await else { return Link::Unknown };
     let leader = members.iter().filter(|member| member.id == status.leader);
-    for url in leader.flat_map(|leader| &leader.client_urls).chain(client.endpoints()) {
+    for url in leader.flat_map(|leader| client.preferred_urls(&leader.client_urls)).chain(client.endpoints()) {
         if let Ok(metrics) = async { client.at(url)?.metrics().await }.await {
             return parse(&metrics, new, status.db_size_in_use.unsigned_abs());
         }

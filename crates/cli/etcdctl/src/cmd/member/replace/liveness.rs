@@ -16,7 +16,7 @@ pub enum Liveness {
 /// Requests the status at each client URL of a member.
 pub async fn probe(client: &Client, member: &Member) -> Liveness {
     let mut liveness = Liveness::Unreachable("it has not published a client URL".to_owned());
-    for url in &member.client_urls {
+    for url in client.preferred_urls(&member.client_urls) {
         let request = async { client.to_members([url])?.status().await };
         match request.await {
             Ok(status) if status.header.is_some_and(|header| header.member_id == member.id) => {
