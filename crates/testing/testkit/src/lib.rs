@@ -42,7 +42,7 @@ pub use no_ipv6::without_ipv6;
 pub use paths::{Scratch, new_directory, project_root};
 pub use ports::Ports;
 pub use process::Process;
-pub use programs::{etcd_3_5, etcd_3_5_newest, etcd_3_6, etcd_3_7, our_program, ours};
+pub use programs::{etcd_3_5, etcd_3_5_newest, etcd_3_6, etcd_3_7, our_program, ours, released};
 pub use release::Release;
 pub use slow_disk::SlowDisk;
 pub use wait::{POLL, TIMEOUT, assert_in_time, in_time, poll, until, within};

@@ -11,7 +11,7 @@ mod prepare;
 
 pub use drivers::Driver;
 pub use lint::lint;
-pub use patroni::patroni;
+pub use patroni::{install_patroni, patroni};
 
 use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, go, real_etcd, shell};

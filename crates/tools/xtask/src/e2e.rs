@@ -1,6 +1,6 @@
 //! Runs the tests of crate `e2e`. The name of a test's program or module decides which step runs it.
 
-use crate::{build, dist, real_etcd, shell, tools};
+use crate::{build, clients, dist, real_etcd, shell, tools};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 
@@ -46,12 +46,14 @@ pub fn with_tools() -> Result<()> {
     real_etcd::both()?;
     tools::minio()?;
     tools::azurite()?;
+    tools::released()?;
     module(WITH_TOOLS)
 }
 
 /// The tests that need root, namespaces or raised limits. Some also use the real etcd.
 pub fn privileged() -> Result<()> {
     real_etcd::both()?;
+    clients::install_patroni()?;
     module(PRIVILEGED)
 }
 

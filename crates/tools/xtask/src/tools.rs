@@ -18,6 +18,8 @@ const KUBERNETES: [&str; 4] =
 const MINIO: &str = "minio-server=2025.01.20.14.49.07";
 /// The emulator of Azure for the same tests. It asks for Node 22, but its blob service runs on Node 20.
 const AZURITE: &str = "azurite@3.37.0";
+/// The release of Quorate from which a test upgrades a cluster.
+const RELEASE: &str = "a493e012";
 
 /// Installs a program from crates.io. Returns `PATH` with its directory first.
 pub fn path_with((name, version): (&str, &str)) -> Result<OsString> {
@@ -50,6 +52,27 @@ pub fn azurite() -> Result<()> {
         install.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error", AZURITE]);
         install.arg("--prefix").arg(directory);
         shell::run(install)
+    })
+}
+
+/// Builds the released programs from the history of this repository, unless `QUORATE_RELEASED_BIN` has them.
+pub fn released() -> Result<()> {
+    if std::env::var_os("QUORATE_RELEASED_BIN").is_some() {
+        return Ok(());
+    }
+    create_once(&cache(&format!("quorate-{RELEASE}")), |directory| {
+        let source = directory.join("source");
+        std::fs::create_dir_all(&source)?;
+        let mut extract = Command::new("sh");
+        extract.args(["-ec", r#"git archive "$0" | tar -xC "$1""#, RELEASE]).arg(&source).current_dir(shell::root());
+        shell::run(extract)?;
+        let mut build = shell::cargo(&["build", "-q", "--locked", "--workspace", "--bin=etcd", "--bin=etcdutl"]);
+        build.arg("--target-dir=target").current_dir(&source);
+        shell::run(build)?;
+        for name in ["etcd", "etcdutl"] {
+            std::fs::rename(source.join("target/debug").join(name), directory.join(name))?;
+        }
+        Ok(std::fs::remove_dir_all(source)?)
     })
 }
 

@@ -1,7 +1,7 @@
 //! The alerting rules and the dashboard of `deploy/monitoring`, with a real Prometheus. Grafana is not run.
 
 use crate::release::deployment;
-use client::Client;
+use client::{Client, Config, Pair, Tls};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use serde_json::{Value, json};
@@ -127,7 +127,8 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> Cluster {
         member.arguments.retain(|argument| argument != "--unsafe-no-fsync");
     }
     let first = &mut cluster.members[0];
-    let urls = format!("{},https://127.0.0.1:{}", first.client_url(), cluster.ports.port(TLS_PORT));
+    let secure = format!("https://127.0.0.1:{}", cluster.ports.port(TLS_PORT));
+    let urls = format!("{},{secure}", first.client_url());
     first.flags(&["--listen-client-urls", &urls]);
     let mut init = command::new(ours("etcdutl"));
     command::succeed(
@@ -136,10 +137,17 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> Cluster {
     );
     first.working_directory = Some(cluster.directory.clone());
     first.flags(&["--issuer-file=new/a/authority/client-issuer.pem", "--cert-file=cert.pem", "--key-file=key.pem"]);
+    first.flags(&["--trusted-ca-file=new/a/authority/client-ca.pem", "--client-cert-auth"]);
     // Without the rule's exception for renewed certificates, this lifetime would raise an alert.
     first.flags(&["--issued-cert-lifetime=24h", "--audit-log=audit.log"]);
     cluster.start_all();
     cluster.leader().await;
+    // A client's certificate has a series once it has been used.
+    let admin = cluster.directory.join("new/admin");
+    let pair = Pair { certificate: admin.join("cert.pem"), key: admin.join("key.pem") };
+    let tls = Tls { authorities: Some(admin.join("ca.pem")), pair: Some(pair), ..Tls::default() };
+    let client = Client::new(Config { tls: Some(tls), ..Config::to([secure]) }).expect("the files are valid");
+    until("the secure port answers", async || client.status().await.ok()).await;
     cluster
 }
 

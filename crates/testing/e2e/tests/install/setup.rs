@@ -58,6 +58,7 @@ fn the_guides_set_up_a_cluster_then_grow_and_rotate_it() {
     let [rotate, update, finish] = commands("certificates.md", "Rotate the authorities");
     admin(&format!("cp -r cluster/app old\n{rotate}"));
     (0..4).for_each(|number| deliver(&operator, &systems, number, &update));
+    operator.run(". cluster/app/env; etcdctl get /app/greeting");
     // A member notices new files within a second.
     operator.retry(&format!(". cluster/admin/env\n{finish}"));
     (0..4).for_each(|number| deliver(&operator, &systems, number, &update));

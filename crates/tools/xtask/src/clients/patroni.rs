@@ -32,6 +32,12 @@ pub fn patroni() -> Result<()> {
     Ok(fs::remove_dir_all(directory)?)
 }
 
+/// Installs Patroni in `.cache/clients/gateway`.
+pub fn install_patroni() -> Result<()> {
+    require_python()?;
+    prepare::interpreter(&prepare::cache(), "gateway").map(drop)
+}
+
 fn in_namespaces(program: &Command) -> Command {
     let mut unshare = Command::new("unshare");
     unshare.args(["--pid", "--kill-child", "--mount-proc", "--net", "--ipc", "sh", "-c", INIT, "sh"]);

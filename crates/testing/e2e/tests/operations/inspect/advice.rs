@@ -12,7 +12,7 @@ const SOURCES: [&str; 4] = [
 
 /// The tests that cause findings, below `crates`.
 const TESTS: [&str; 4] = [
-    "testing/e2e/tests/operations/setup/archiver",
+    "testing/e2e/tests/operations/setup",
     "testing/e2e/tests/operations/archive/stores",
     "testing/e2e/tests/operations/inspect",
     "testing/e2e/tests/cluster/repair",

@@ -1,10 +1,10 @@
 //! Renewal and rotation.
 
-use super::{Setup, connect};
+use super::{Setup, connect, probe};
 use client::{Client, Config, Error, Pair, Tls};
 use std::cell::Cell;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use testkit::{Member, TIMEOUT, command, until};
+use testkit::{Member, TIMEOUT, command, log, until};
 
 /// The pause between two rounds of the load.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -26,9 +26,15 @@ async fn call_peer(member: &Member, tls: Tls) -> Result<String, Error> {
 /// certificate of another member. A failed write panics. Returns the errors of connections, which are not retried.
 async fn load(setup: &Setup, is_done: &Cell<bool>) -> Vec<Error> {
     let client = |member: &Member| connect(member.client_url(), setup.tls("hosts/app"));
-    let open: Vec<_> = setup.cluster.members.iter().map(client).collect();
+    let (mut open, mut certificate) = (Vec::new(), String::new());
     let (mut errors, mut revision) = (Vec::new(), 1);
     while !is_done.get() {
+        // The application connects again when it gets a new folder.
+        let current = log::read(&setup.path("hosts/app/cert.pem"));
+        if current != certificate {
+            open = setup.cluster.members.iter().map(client).collect::<Vec<Client>>();
+            certificate = current;
+        }
         for (number, member) in setup.cluster.members.iter().enumerate() {
             for writer in [&open[number], &client(member)] {
                 revision += 1;
@@ -43,7 +49,7 @@ async fn load(setup: &Setup, is_done: &Cell<bool>) -> Vec<Error> {
 }
 
 /// Rotates the authorities, and updates the hosts one by one. The application gets its folder in between.
-async fn rotate(setup: &Setup) {
+pub(super) async fn rotate(setup: &Setup) {
     setup.admin("cp -r cluster/app old; etcdutl cluster rotate").await;
     for is_finished in [false, true] {
         for number in 0..3 {
@@ -64,7 +70,11 @@ async fn rotate(setup: &Setup) {
                 .await;
         }
         if !is_finished {
-            setup.admin("etcdutl cluster rotate --finish").await;
+            let finish = async || match setup.try_as("admin", "etcdutl cluster rotate --finish").await {
+                Err(refusal) if refusal.contains("still use") => None,
+                result => Some(result.expect("all hosts have their files")),
+            };
+            until("the application has connected with its new certificate", finish).await;
         }
     }
 }
@@ -128,4 +138,33 @@ async fn expired_damaged_and_deleted_certificates_are_replaced_without_a_quorum(
         until("the peer port accepts a connection", async || call_peer(member, setup.peer_tls(0)).await.ok()).await;
         setup.cluster.members[0].kill();
     }
+}
+
+#[tokio::test]
+async fn the_end_of_a_rotation_names_the_applications_with_old_certificates() {
+    let setup = Setup::start("setup-stragglers", 1, "").await;
+    let port = setup.cluster.members[0].client_port;
+    let add = "for it in billing cron shop; do etcdutl cluster add-client $it --prefix /app/; done; cp -r cluster old";
+    setup.admin(add).await;
+    let _open = probe::open(port, &setup.pair("old/billing")).await.expect("a connection");
+    setup.expect_access("shop").await;
+    setup.admin("etcdutl cluster rotate").await;
+    setup.update_host(0).await;
+    for folder in ["billing", "../old/cron", "shop"] {
+        setup.expect_access(folder).await;
+    }
+    let expect_named = |output: String| {
+        let line = output.lines().find(|line| line.contains("still use")).expect(&output);
+        assert!(line.contains("billing") && line.contains("cron") && !line.contains("shop"), "{output}");
+    };
+
+    let read = "cksum cluster/*/authority/*.pem cluster/*/ca.pem";
+    let before = setup.admin(read).await;
+    expect_named(setup.try_as("admin", "etcdutl cluster rotate --finish").await.expect_err("a refusal"));
+    assert_eq!(setup.admin(read).await, before);
+
+    expect_named(setup.admin("etcdutl cluster rotate --finish --skip-clients").await);
+    setup.update_host(0).await;
+    probe::expect_refused(port, &setup.pair("old/cron"), "").await;
+    setup.expect_access("cron").await;
 }

@@ -1,8 +1,9 @@
 //! `add-client`, and what a client's certificate allows.
 
-use super::{Setup, connect};
-use client::Tls;
-use testkit::until;
+use super::{Setup, connect, expect_logged, mint, probe};
+use client::{Pair, Tls};
+use serde_json::{Value, json};
+use testkit::{http1, log};
 
 #[tokio::test]
 async fn a_client_has_only_its_permission() {
@@ -44,8 +45,58 @@ async fn each_port_refuses_the_certificates_of_the_other() {
         for pair in [other.pair.clone(), None] {
             connect(url.clone(), Tls { pair, ..own.clone() }).version_page().await.expect_err(side);
         }
-        let message = format!("rejected connection on {side} endpoint");
-        let is_logged = |line: &str| line.contains(&message) && line.contains("unknown authority");
-        until(&message, async || member.output().lines().any(is_logged).then_some(())).await;
+        expect_logged(member, &[&format!("rejected connection on {side} endpoint"), "unknown authority"]).await;
     }
+}
+
+#[tokio::test]
+async fn a_certificate_without_a_user_cannot_use_leases() {
+    let setup = Setup::start("setup-no-user", 1, "").await;
+    let lease = setup.admin("etcdctl lease grant 600 | cut -d' ' -f2").await;
+    setup.admin("cp -r cluster/admin nobody").await;
+    mint::client(&setup.path("cluster/admin"), "nobody", &setup.pair("nobody"));
+    for call in ["grant 600".to_owned(), format!("revoke {lease}"), format!("keep-alive --once {lease}")] {
+        let refusal = setup.try_as("../nobody", &format!("etcdctl lease {call}")).await.expect_err(&call);
+        assert!(refusal.contains("permission denied"), "{call}: {refusal}");
+    }
+    assert_eq!(setup.admin("etcdctl lease list | tail -n +2").await, lease);
+}
+
+fn gateway_pair(setup: &Setup) -> Pair {
+    Pair { certificate: setup.path("cluster/app/gateway-cert.pem"), key: setup.path("cluster/app/gateway-key.pem") }
+}
+
+/// Asserts that `app` can write with JSON, but only after a login and only below its prefix.
+pub(super) async fn expect_json_access(setup: &Setup) {
+    let post = async |path: &str, headers: &[(&str, &str)], body: Value| {
+        let stream = probe::handshake(setup.cluster.members[0].client_port, &gateway_pair(setup), &[]).await;
+        let request = http1::request("POST", path, headers, body.to_string());
+        http1::send(stream.expect("a handshake"), request).await.expect("a response")
+    };
+    let password = log::read(&setup.path("cluster/app/password"));
+    let login = post("/v3/auth/authenticate", &[], json!({ "name": "app", "password": password.trim() })).await.json();
+    let token = [("authorization", login["token"].as_str().unwrap_or_else(|| panic!("{login}")))];
+    // The keys are `/app/k` and `a`.
+    for (headers, key, is_allowed) in
+        [(&token[..], "L2FwcC9r", true), (&token[..], "YQ==", false), (&[][..], "L2FwcC9r", false)]
+    {
+        let answer = post("/v3/kv/put", headers, json!({ "key": key })).await;
+        assert_eq!(answer.status.is_success(), is_allowed, "{answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_folder_for_json_works_after_a_rotation_and_until_its_removal() {
+    let setup = Setup::start("setup-gateway", 1, "").await;
+    setup.admin("umask 0; etcdutl cluster add-client app --prefix /app/ --gateway").await;
+    assert_eq!(setup.page.run("stat -c %a cluster/app/{password,gateway-key.pem}").await, "600\n600\n");
+    expect_json_access(&setup).await;
+    setup.expect_access("app").await;
+    for step in ["rotate", "rotate --finish"] {
+        setup.admin(&format!("etcdutl cluster {step}")).await;
+        setup.update_host(0).await;
+        expect_json_access(&setup).await;
+    }
+    setup.admin("etcdutl cluster remove-client app").await;
+    probe::expect_refused(setup.cluster.members[0].client_port, &gateway_pair(&setup), "revoked").await;
 }

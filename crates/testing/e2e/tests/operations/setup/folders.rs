@@ -9,7 +9,7 @@ async fn each_step_of_a_rotation_can_be_repeated_also_after_a_restore() {
     let setup = Setup::start("setup-repeat", 1, "").await;
     // A restored cluster has another token.
     setup.page.run("sed -i '/^initial-cluster-token/s/:.*/: restored/' cluster/m1/etcd.yaml").await;
-    let read = "diff -r cluster/admin/authority cluster/m1/authority; cksum cluster/m1/authority/*";
+    let read = "diff -r cluster/admin/hosts/m1/authority cluster/m1/authority; cksum cluster/m1/authority/*";
     for step in ["rotate", "rotate --finish"] {
         let before = setup.admin(read).await;
         // The step is interrupted before it reaches the member's folder.
@@ -72,7 +72,7 @@ async fn an_outdated_admin_folder_does_not_undo_a_rotation() {
     let output = setup.admin("etcdutl cluster renew --admin cluster/copy").await;
     assert!(output.contains("m1 is skipped"), "{output}");
     setup.refused("etcdutl cluster renew --admin cluster/copy cluster/m1", "outdated copy").await;
-    setup.admin("diff -r cluster/admin/authority cluster/m1/authority").await;
+    setup.admin("diff -r cluster/admin/hosts/m1/authority cluster/m1/authority").await;
 
     setup.admin("etcdutl cluster add-client app --prefix /app/; cp -r cluster/admin cluster/halfway").await;
     setup.update_host(0).await;
@@ -121,4 +121,24 @@ async fn mistakes_in_arguments_and_files_are_refused() {
     member.start();
     assert!(!member.ended().await.success());
     assert!(member.log_tail(3).contains("--audit-log takes a path"), "{}", member.log_tail(3));
+}
+
+#[tokio::test]
+async fn an_edited_configuration_is_updated_and_keeps_its_comments() {
+    let setup = Setup::start("setup-comments", 1, "").await;
+    setup.page.run("sed -i -E 's/^(name|initial-cluster-state):.*/&  # a comment/' cluster/m1/etcd.yaml").await;
+    let text = setup.admin("etcdutl cluster renew >/dev/null; cat cluster/m1/etcd.yaml").await;
+    for start in ["name: \"m1\"", "initial-cluster-state: existing"] {
+        assert!(text.lines().any(|line| line.starts_with(start) && line.ends_with("# a comment")), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_host_whose_folder_is_elsewhere_gets_its_files_from_the_admin_folder() {
+    let setup = Setup::start("setup-elsewhere", 1, "").await;
+    for step in ["rotate", "rotate --finish"] {
+        setup.admin(&format!("rm -r cluster/m1; etcdutl cluster {step}; cp -r cluster/admin/hosts/m1 cluster")).await;
+        setup.update_host(0).await;
+    }
+    setup.expect_access("admin").await;
 }

@@ -1,7 +1,7 @@
 //! What `init` writes and refuses, and the first start.
 
-use super::{Setup, connect};
-use client::{Pair, Tls};
+use super::{Setup, connect, mint};
+use client::Tls;
 use std::fs;
 use testkit::{Scratch, command, ours, until};
 
@@ -35,19 +35,16 @@ async fn moved_folders_make_a_cluster_without_findings() {
 #[tokio::test]
 async fn authentication_precedes_the_first_request_and_can_be_disabled() {
     let mut setup = Setup::plan("setup-auth", &["127.0.0.1"], "").await;
-    // The member's own certificate is trusted, and names no user.
-    let pair =
-        Pair { certificate: setup.path("hosts/m1/tls/server.pem"), key: setup.path("hosts/m1/tls/server-key.pem") };
+    setup.page.run("mkdir nobody").await;
+    let pair = setup.pair("nobody");
+    mint::client(&setup.path("cluster/admin"), "nobody", &pair);
     setup.cluster.start_all();
-    until("the member has a certificate", async || (pair.certificate.exists() && pair.key.exists()).then_some(()))
-        .await;
     let nobody = connect(setup.cluster.members[0].client_url(), Tls { pair: Some(pair), ..setup.tls("cluster/admin") });
     let refusal = nobody.kv().put("key", "value").await.expect_err("the first write is refused");
     assert!(refusal.has_message("etcdserver: permission denied"), "{refusal:?}");
 
     setup.admin("etcdctl auth disable").await;
-    setup.cluster.kill_all();
-    setup.start_all().await;
+    setup.restart().await;
     assert!(setup.admin("etcdctl auth status").await.contains("Authentication Status: false"));
 }
 

@@ -8,7 +8,7 @@ use testkit::{damage, until};
 /// Changes of the membership otherwise wait for five or ten seconds.
 const NO_RECONFIG_DELAYS: &str = "strict-reconfig-check: false\nauto-rejoin-interval: 0s\n";
 
-async fn start(title: &str, count: usize) -> Setup {
+pub(super) async fn start(title: &str, count: usize) -> Setup {
     let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], "").await;
     (0..count).for_each(|number| setup.configure(number, NO_RECONFIG_DELAYS));
     setup.settings += NO_RECONFIG_DELAYS;
@@ -17,7 +17,7 @@ async fn start(title: &str, count: usize) -> Setup {
 }
 
 /// Starts a member, and waits until it votes. Returns its id.
-async fn join(setup: &mut Setup, number: usize) -> u64 {
+pub(super) async fn join(setup: &mut Setup, number: usize) -> u64 {
     let member = &mut setup.cluster.members[number];
     member.start();
     // A learner refuses this call.

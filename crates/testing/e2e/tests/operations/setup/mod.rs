@@ -3,14 +3,25 @@
 mod archiver;
 mod certificates;
 mod clients;
+mod company;
+mod expiry;
 mod folders;
+mod hosts;
 mod init;
 mod members;
+mod mint;
+mod names;
+mod operator;
+mod privileged;
+mod probe;
+mod released;
 mod restores;
+mod revocations;
 mod with_etcd;
 mod with_tools;
 
 use client::{Client, Config, Pair, Tls};
+use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use testkit::manual::Page;
@@ -27,10 +38,15 @@ struct Setup {
 impl Setup {
     /// Runs `init` with these flags for members at these hosts. Does not start them.
     async fn plan(title: &str, hosts: &[&str], flags: &str) -> Setup {
+        Setup::plan_with(title, hosts, |_| format!("etcdutl cluster init --output cluster {flags} \"$@\"")).await
+    }
+
+    /// Like `plan`, with other commands that write the folders. They get the members as arguments.
+    async fn plan_with(title: &str, hosts: &[&str], commands: impl FnOnce(&Cluster) -> String) -> Setup {
         let mut cluster = Cluster { directory: new_directory(title), members: Vec::new(), ports: Ports::reserve() };
         let arguments: Vec<String> = hosts.iter().map(|host| plan_member(&mut cluster, host)).collect();
         let page = Page::read(&cluster);
-        page.run(&format!("mkdir hosts; etcdutl cluster init --output cluster {flags} {}", arguments.join(" "))).await;
+        page.run(&format!("mkdir hosts; set -- {}; {}", arguments.join(" "), commands(&cluster))).await;
         let election = if hosts.len() == 1 { testkit::ELECTION } else { testkit::STABLE_ELECTION };
         let setup = Setup { cluster, page, settings: format!("election-timeout: {}\n", election.as_millis()) };
         (0..hosts.len()).for_each(|number| setup.install(number));
@@ -47,6 +63,12 @@ impl Setup {
     async fn start_all(&mut self) {
         self.cluster.start_all();
         self.cluster.leader().await;
+    }
+
+    /// Kills all members, and starts them again.
+    async fn restart(&mut self) {
+        self.cluster.kill_all();
+        self.start_all().await;
     }
 
     fn path(&self, path: &str) -> PathBuf {
@@ -66,13 +88,13 @@ impl Setup {
         fs::write(&file, fs::read_to_string(&file).expect("a configuration") + lines).expect("it can be written");
     }
 
-    /// Copies the authorities to a host after a step of a rotation, and waits until its member has issued certificates.
+    /// Copies its authorities to a host, and waits until its member has put them into its chains.
     async fn update_host(&self, number: usize) {
         let name = &self.cluster.members[number].name;
         self.page.run(&format!("cp cluster/{name}/authority/* hosts/{name}/authority/")).await;
-        // The first step adds a cross-certificate to each chain, and the second removes it.
-        let chain = |file| log::read(&self.path(&format!("hosts/{name}/{file}.pem"))).matches("BEGIN CERT").count();
-        let is_issued = || ["tls/server", "tls/peer"].map(chain) == [chain("authority/client-issuer"); 2];
+        let read = |file: &str| log::read(&self.path(&format!("hosts/{name}/{file}.pem")));
+        let has = |chain, issuer| read(chain).contains(mint::certificates(&read(issuer))[0]);
+        let is_issued = || has("tls/server", "authority/client-issuer") && has("tls/peer", "authority/peer-issuer");
         until("the member uses the new authorities", async || is_issued().then_some(())).await;
     }
 
@@ -85,8 +107,9 @@ impl Setup {
             self.admin(&format!("rm -rf old; cp -r cluster/app old; etcdutl cluster rotate {flag}")).await;
             check("app").await;
             self.update_host(0).await;
-            check("app").await;
             check("../old").await;
+            // `--finish` refuses if the latest connection has an old certificate.
+            check("app").await;
         }
     }
 
@@ -105,21 +128,49 @@ impl Setup {
         assert!(output.contains(text), "{commands}: no {text:?} in {output}");
     }
 
+    /// The findings of `doctor` with these flags, if it has a report.
+    async fn findings(&self, flags: &str) -> Option<Vec<Value>> {
+        let report = self.admin(&format!("etcdctl doctor {flags} -w json 2>/dev/null || true")).await;
+        let report: Value = serde_json::from_str(&report).ok()?;
+        println!("{}", report["findings"]);
+        report["findings"].as_array().cloned()
+    }
+
+    /// Waits for a finding with this code. Returns its JSON.
+    async fn expect_finding(&self, flags: &str, code: &str) -> String {
+        let find = async || self.findings(flags).await?.into_iter().find(|it| it["code"] == code);
+        until(&format!("doctor finds {code}"), find).await.to_string()
+    }
+
+    /// Waits until no finding has this code.
+    async fn expect_resolved(&self, code: &str) {
+        let is_gone = async || self.findings("--production").await?.iter().all(|it| it["code"] != code).then_some(());
+        until(&format!("doctor does not find {code}"), is_gone).await;
+    }
+
     /// Waits until `doctor --production` finds nothing but what a busy machine and `--archive backup` cause.
     async fn expect_no_finding(&self) {
+        let is_expected = |code: &str| code.starts_with("slow-") || archiver::RISKS.contains(&code);
         until("doctor has no finding", async || {
-            let report = self.admin("etcdctl doctor --production -w json 2>/dev/null || true").await;
-            let report: serde_json::Value = serde_json::from_str(&report).ok()?;
-            println!("{}", report["findings"]);
-            let is_expected = |code: &str| code.starts_with("slow-") || archiver::RISKS.contains(&code);
-            report["findings"].as_array()?.iter().all(|it| it["code"].as_str().is_some_and(is_expected)).then_some(())
+            let findings = self.findings("--production").await?;
+            findings.iter().all(|it| it["code"].as_str().is_some_and(is_expected)).then_some(())
         })
         .await;
+    }
+
+    /// Asserts that the owner of a folder in `cluster` can write below `/app/`.
+    async fn expect_access(&self, folder: &str) {
+        assert_eq!(self.try_as(folder, "etcdctl put /app/key value").await.as_deref(), Ok("OK\n"), "{folder}");
     }
 
     /// The settings in a client's folder.
     fn tls(&self, folder: &str) -> Tls {
         client_tls(&self.path(folder))
+    }
+
+    /// The certificate and key in a client's folder.
+    fn pair(&self, folder: &str) -> Pair {
+        self.tls(folder).pair.expect("a pair")
     }
 
     /// The settings with which a member connects to the others.
@@ -151,4 +202,10 @@ fn client_tls(folder: &Path) -> Tls {
 fn connect(url: String, tls: Tls) -> Client {
     let config = Config { tls: Some(tls), timeout: Some(TIMEOUT), connect_timeout: TIMEOUT, ..Config::to([url]) };
     Client::new(config).expect("the files are valid")
+}
+
+/// Waits for a line of a member's log that has all these texts.
+async fn expect_logged(member: &Member, texts: &[&str]) {
+    let has_all = |line: &str| texts.iter().all(|text| line.contains(text));
+    until(&format!("the log has {texts:?}"), async || member.output().lines().any(has_all).then_some(())).await;
 }

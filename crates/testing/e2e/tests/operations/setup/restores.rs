@@ -1,13 +1,13 @@
 //! `etcdutl cluster restore`, and folders that would begin an empty cluster instead.
 
-use super::Setup;
 use super::archiver::{expect_archived, start};
+use super::{Setup, mint};
 use crate::guide::archive::stored;
-use testkit::{damage, until};
+use testkit::{Cluster, damage, until};
 
 /// Loses the hosts, restores with these arguments, and starts the result. Returns the output, the cluster id and the
 /// revision. The former folders are in `old`.
-async fn restore(setup: &mut Setup, arguments: &str) -> (String, u64, i64) {
+pub(super) async fn restore(setup: &mut Setup, arguments: &str) -> (String, u64, i64) {
     setup.cluster.kill_all();
     let lose = "rm -rf old hosts/*; mv cluster old";
     let output = setup.page.run(&format!("{lose}; etcdutl cluster restore {arguments} --output cluster --yes")).await;
@@ -167,4 +167,28 @@ async fn restored_folders_begin_only_once_but_a_member_may_start_late() {
     setup.start_all().await;
     let asks = async || setup.try_as("admin", "etcdutl cluster restore backup --output new --dry-run").await.err();
     assert!(until("the archive has both starts", asks).await.contains("several histories"));
+}
+
+#[tokio::test]
+async fn a_backup_without_authentication_is_not_served_unprotected() {
+    let mut setup = Setup::start("restore-unprotected", 1, "").await;
+    let plain = Cluster::start("restore-plain", 1, &[]).await;
+    let save = "etcdctl role add unused; etcdctl snapshot save role.db";
+    setup.page.run(&format!("ETCDCTL_ENDPOINTS={}; {save}", plain.members[0].endpoint())).await;
+    setup.admin("etcdctl auth disable; etcdctl snapshot save disabled.db; cp -r cluster/admin nobody").await;
+    mint::client(&setup.path("cluster/admin"), "nobody", &setup.pair("nobody"));
+    let url = setup.cluster.members[0].peer_url();
+    let flags =
+        format!("--data-dir hosts/m1/data --name m1 --initial-cluster m1={url} --initial-advertise-peer-urls {url}");
+    for backup in ["role.db", "disabled.db"] {
+        setup.cluster.kill_all();
+        setup.page.run(&format!("rm -r hosts/m1/data; etcdutl snapshot restore {backup} {flags}")).await;
+        setup.cluster.start_all();
+        let refusal = setup.try_as("../nobody", "etcdctl put key value").await.expect_err(backup);
+        assert!(refusal.contains("permission denied"), "{backup}: {refusal}");
+    }
+
+    setup.admin("etcdctl auth disable").await;
+    setup.restart().await;
+    setup.expect_access("../nobody").await;
 }

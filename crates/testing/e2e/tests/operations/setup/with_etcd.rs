@@ -1,6 +1,7 @@
 //! etcd's own programs with the issued certificates.
 
-use super::Setup;
+use super::clients::expect_json_access;
+use super::{Setup, expect_logged, mint, probe};
 use rustix::process::Signal;
 use testkit::{etcd_3_5, etcd_3_7};
 
@@ -20,12 +21,18 @@ async fn etcdctl_accepts_the_certificates_throughout_a_rotation() {
 #[tokio::test]
 async fn etcd_takes_over_the_folders_one_by_one() {
     let mut setup = Setup::start("setup-way-back", 3, "").await;
-    setup.admin("etcdutl cluster add-client app --prefix /app/").await;
+    let prepare = "etcdutl cluster add-client app --prefix /app/ --gateway
+        etcdutl cluster add-client gone --prefix /gone/; etcdutl cluster remove-client gone
+        etcdutl cluster renew --for-etcd";
+    setup.admin(prepare).await;
     for number in 0..3 {
         let member = &mut setup.cluster.members[number];
         member.signal(Signal::TERM);
         member.ended().await;
-        setup.page.run(&format!("etcdutl export --data-dir hosts/{}/data", member.name)).await;
+        setup
+            .page
+            .run(&format!("etcdutl export --data-dir hosts/{0}/data; cp -r cluster/{0}/tls hosts/{0}", member.name))
+            .await;
         member.program = etcd_3_7("etcd");
         member.arguments[1] = "etcd.yaml".to_owned();
         member.working_directory = member.data.parent().map(Into::into);
@@ -36,4 +43,12 @@ async fn etcd_takes_over_the_folders_one_by_one() {
     assert_eq!(setup.cluster.client().kv().get_prefix("/app/").await.expect("a range").len(), 3);
     let refusal = setup.try_as("app", "etcdctl put other value").await.expect_err("authentication is enabled");
     assert!(refusal.contains("permission denied"), "{refusal}");
+    expect_json_access(&setup).await;
+    assert!(setup.admin("etcdctl role list").await.contains("quorate/revoked/client/gone/"));
+
+    // Go applies the usage of a host's authority to the certificates below it.
+    let (member, minted) = (&setup.cluster.members[0], setup.pair("."));
+    mint::client(&setup.path("hosts/m1"), "root", &minted);
+    assert!(probe::open(member.client_port, &minted).await.is_err());
+    expect_logged(member, &["incompatible key usage"]).await;
 }

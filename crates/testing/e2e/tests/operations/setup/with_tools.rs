@@ -1,7 +1,7 @@
-//! curl and OpenSSL with the issued certificates, and a clock that jumps.
+//! Other implementations of TLS with the issued certificates, and a clock that jumps.
 
-use super::Setup;
-use testkit::{clock, manual, until};
+use super::{Setup, mint};
+use testkit::{clock, manual, project_root, until};
 
 const VERIFY: &str = "openssl verify -x509_strict";
 
@@ -24,6 +24,34 @@ async fn curl_and_openssl_accept_the_certificates_throughout_a_rotation() {
             assert!(output.contains(r#""health":"true""#), "{folder}: {output}");
         })
         .await;
+}
+
+#[tokio::test]
+async fn gnutls_java_and_node_accept_the_certificates_throughout_a_rotation() {
+    manual::require("gnutls-cli", "gnutls-bin");
+    manual::require("javac", "default-jdk-headless");
+    manual::require("node", "nodejs");
+    manual::require("openssl", "openssl");
+    let setup = Setup::start("setup-libraries", 1, "").await;
+    let sources = project_root().join("crates/testing/e2e/tests/operations/setup/with_tools");
+    setup.page.run(&format!("cp '{}'/* .; javac Health.java", sources.display())).await;
+    setup
+        .throughout_a_rotation(async |folder| {
+            let output = setup.try_as(folder, "sh -e health.sh").await.expect(folder);
+            assert_eq!(output.matches(r#""health":"true""#).count(), 6, "{folder}: {output}");
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn openssl_refuses_a_client_certificate_from_a_host() {
+    manual::require("openssl", "openssl");
+    let setup = Setup::plan("setup-openssl-minted", &["127.0.0.1"], "").await;
+    let verify = "openssl verify -purpose sslclient -CAfile cluster/admin/ca.pem -untrusted cert.pem cert.pem";
+    mint::client(&setup.path("cluster/admin"), "root", &setup.pair("."));
+    setup.admin(verify).await;
+    mint::client(&setup.path("hosts/m1"), "root", &setup.pair("."));
+    setup.refused(verify, "certificate purpose").await;
 }
 
 #[tokio::test]

@@ -1,0 +1,107 @@
+//! Clusters of the release a493e012, whose hosts have the keys of the authorities.
+//!
+//! That release has written the folders in `released`, with `init m1=127.0.0.1:23790` and `add-client app`. Their
+//! client certificates have expired, and their authorities last until November 2035.
+
+use super::hosts::{copy_host, credentials, expect_all_refused};
+use super::{Setup, mint, probe};
+use testkit::project_root;
+
+#[tokio::test]
+async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
+    let folders = project_root().join("crates/testing/e2e/tests/operations/setup/released");
+    let mut setup = Setup::plan_with("setup-released", &["127.0.0.1"], |cluster| {
+        let (client, peer) = (cluster.members[0].client_port, cluster.members[0].peer_port);
+        let ports = format!("sed -i 's/:23790/:{client}/; t; s/:23791/:{peer}/' cluster/*/endpoints cluster/m1/*.yaml");
+        format!("umask 77; cp -r '{}' cluster; {ports}", folders.display())
+    })
+    .await;
+    // Like those of the release, these certificates have only a common name.
+    setup.page.run("cp -r cluster/app old; cp -r cluster/app gone").await;
+    for (user, folder) in [("root", "cluster/admin"), ("app", "old"), ("gone", "gone")] {
+        mint::client(&setup.path("hosts/m1"), user, &setup.pair(folder));
+    }
+    setup.start_all().await;
+    let port = setup.cluster.members[0].client_port;
+    setup
+        .admin("for it in app gone; do etcdctl user add $it --no-password; etcdctl user grant-role $it root; done")
+        .await;
+    setup.admin("etcdutl cluster renew --cert-lifetime 365d").await;
+    for folder in ["../old", "../gone", "app"] {
+        setup.expect_access(folder).await;
+    }
+    setup.admin("etcdutl cluster remove-client gone; etcdutl cluster add-client gone --root").await;
+    probe::expect_refused(port, &setup.pair("gone"), "revoked").await;
+    setup.refused("etcdutl cluster remove-member m1", "rotate").await;
+    let finding = setup.expect_finding("--production", "shared-keys").await;
+    assert!(finding.contains("etcdutl cluster rotate"), "{finding}");
+
+    copy_host(&setup, "m1", "before").await;
+    setup.admin("etcdutl cluster rotate").await;
+    setup.expect_access("app").await;
+    setup.update_host(0).await;
+    setup.expect_access("../old").await;
+    setup.expect_access("app").await;
+    setup.admin("etcdutl cluster rotate --finish").await;
+    setup.update_host(0).await;
+    setup.expect_access("app").await;
+    expect_separate_keys(&setup).await;
+}
+
+/// Asserts that neither the files in `stolen` nor the current ones of m1 give a client's access.
+async fn expect_separate_keys(setup: &Setup) {
+    setup.expect_resolved("shared-keys").await;
+    copy_host(setup, "m1", "after").await;
+    expect_all_refused(setup.cluster.members[0].client_port, &credentials(setup, &[mint::named("root")]).await).await;
+}
+
+mod with_tools {
+    use super::super::certificates::rotate;
+    use super::{Setup, copy_host, expect_separate_keys};
+    use client::{Client, Config};
+    use std::cell::Cell;
+    use testkit::{Member, TIMEOUT, our_program, released};
+
+    /// The application connects again after this many writes, with the files that it then has.
+    const WRITES_PER_CLIENT: usize = 20;
+
+    #[tokio::test]
+    async fn no_request_fails_during_an_upgrade_and_a_rotation() {
+        let cluster = format!("'{}' cluster", released("etcdutl").display());
+        let init = format!("{cluster} init --output cluster \"$@\"");
+        let mut setup = Setup::plan_with("setup-upgrade", &["127.0.0.1"; 3], |_| init).await;
+        setup.cluster.members.iter_mut().for_each(|member| member.program = released("etcd"));
+        setup.start_all().await;
+        setup.admin(&format!("{cluster} add-client app --prefix /app/; cp -r cluster/app hosts")).await;
+        setup.cluster.wait_for_membership().await;
+        copy_host(&setup, "m1", "before").await;
+
+        let urls = setup.cluster.members.iter().map(Member::client_url);
+        let config = Config { tls: Some(setup.tls("hosts/app")), timeout: Some(TIMEOUT), ..Config::to(urls) };
+        let is_done = Cell::new(false);
+        let load = async {
+            while !is_done.get() {
+                let client = Client::new(config.clone()).expect("the files are valid");
+                for _ in 0..WRITES_PER_CLIENT {
+                    let revision = client.kv().put("/app/key", "value").await.expect("no write fails");
+                    let read = client.kv().get("/app/key").await.expect("no read fails");
+                    assert_eq!(read.expect("the key").mod_revision, revision);
+                }
+            }
+        };
+        let operate = async {
+            for number in 0..3 {
+                setup.refused("etcdutl cluster rotate", "upgrade").await;
+                setup.cluster.members[number].terminate().await;
+                setup.cluster.members[number].program = our_program();
+                setup.start_all().await;
+            }
+            setup.expect_finding("--production", "shared-keys").await;
+            rotate(&setup).await;
+            is_done.set(true);
+        };
+        tokio::join!(load, operate);
+        setup.cluster.wait_until_consistent().await;
+        expect_separate_keys(&setup).await;
+    }
+}

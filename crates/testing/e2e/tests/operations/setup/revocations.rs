@@ -1,0 +1,94 @@
+//! `remove-client` and `user delete`, and what their revocations survive.
+
+use super::restores::restore;
+use super::{Setup, expect_logged, members, probe};
+use proto::etcdserverpb::{PutRequest, PutResponse};
+use proto::methods::path;
+use testkit::{http2, until};
+
+const ADD: &str = "etcdutl cluster add-client app --prefix /app/";
+
+async fn expect_revoked(setup: &Setup, folder: &str) {
+    for member in &setup.cluster.members {
+        probe::expect_refused(member.client_port, &setup.pair(folder), "revoked").await;
+    }
+}
+
+#[tokio::test]
+async fn a_removed_application_is_cut_off_at_all_members_and_is_not_revived() {
+    let mut setup = members::start("setup-revoked", 3).await;
+    setup.cluster.make_leader(0).await;
+    setup.admin(&format!("{ADD}; etcdctl put key value")).await;
+    for (old, removal) in [("first", "etcdutl cluster remove-client app"), ("second", "etcdctl user delete app")] {
+        // The reads make each member apply the new user.
+        setup.cluster.wait_for_membership().await;
+        let (pair, mut open) = (setup.pair("cluster/app"), Vec::new());
+        for member in &setup.cluster.members {
+            let stream = probe::handshake(member.client_port, &pair, &["h2"]).await.expect("a handshake");
+            let mut grpc = http2::Client::new(stream).await;
+            let _: PutResponse = grpc.unary(path::PUT, PutRequest { key: "/app/k".into(), ..Default::default() }).await;
+            open.push((grpc, probe::open(member.client_port, &pair).await.expect("a connection")));
+        }
+        setup.admin(&format!("{removal}; mv cluster/app {old}")).await;
+        for (grpc, stream) in open {
+            until("the gRPC connection is closed", async || grpc.h2.clone().ready().await.err()).await;
+            probe::expect_closed(stream).await;
+        }
+        setup.admin(ADD).await;
+        setup.cluster.wait_for_membership().await;
+        setup.expect_access("app").await;
+        expect_revoked(&setup, old).await;
+    }
+    expect_logged(&setup.cluster.members[0], &["app", "is revoked"]).await;
+
+    // The folder on this host is older than the revocations, so they must come from the cluster.
+    setup.cluster.members[2].kill();
+    setup.page.run("rm -r hosts/m3/data hosts/m3/tls").await;
+    members::join(&mut setup, 2).await;
+    expect_revoked(&setup, "first").await;
+    expect_revoked(&setup, "second").await;
+}
+
+#[tokio::test]
+async fn a_revocation_cannot_be_undone() {
+    let mut setup = Setup::start("setup-irrevocable", 1, "").await;
+    setup.admin(&format!("{ADD}; etcdutl cluster remove-client app; etcdutl cluster remove-client app")).await;
+    setup.refused("etcdutl cluster remove-client root", "rotate").await;
+    setup.refused("etcdctl role get app", "not found").await;
+    assert_eq!(setup.admin("etcdctl user list").await, "root\n");
+    let delete = "etcdctl role delete $(etcdctl role list | grep quorate/revoked/client/app/ | tail -1)";
+    setup.refused(delete, "records a revocation").await;
+    setup.admin("etcdctl user add app --no-password; etcdctl del '' --from-key; etcdctl auth disable").await;
+    setup.refused(delete, "records a revocation").await;
+    setup.admin("etcdutl cluster renew").await;
+
+    // The data and the member's copy each suffice, from the first connection on.
+    for lost in ["tls", "data"] {
+        until("the member has a copy", async || setup.page.try_run("grep app hosts/m1/tls/ledger").await.ok()).await;
+        setup.cluster.kill_all();
+        setup.page.run(&format!("rm -r hosts/m1/{lost}")).await;
+        setup.start_all().await;
+        assert!(probe::open(setup.cluster.members[0].client_port, &setup.pair("cluster/app")).await.is_err(), "{lost}");
+        expect_recorded(&setup).await;
+    }
+}
+
+async fn expect_recorded(setup: &Setup) {
+    let find = async || setup.try_as("admin", "etcdctl role list | grep quorate/revoked/client/app/").await.ok();
+    until("the cluster has the revocation", find).await;
+}
+
+#[tokio::test]
+async fn a_restore_of_an_older_backup_applies_a_revocation_again_or_warns() {
+    let mut setup = Setup::start("setup-older-backup", 1, "").await;
+    setup.admin(&format!("{ADD}; etcdutl cluster add-client kept --prefix /app/; etcdctl snapshot save s.db")).await;
+    setup.admin("etcdutl cluster remove-client app").await;
+    let output = setup.page.run("etcdutl snapshot restore s.db --data-dir plain").await;
+    assert!(output.contains("lacks later revocations"), "{output}");
+
+    let (output, ..) = restore(&mut setup, "s.db --admin old/admin").await;
+    assert!(output.contains("app is skipped, because") && !setup.path("cluster/app").exists(), "{output}");
+    assert!(probe::open(setup.cluster.members[0].client_port, &setup.pair("old/app")).await.is_err());
+    setup.expect_access("../old/kept").await;
+    expect_recorded(&setup).await;
+}
