@@ -142,6 +142,17 @@ groups:
             {{ $labels.file }}. No restart is needed. If the member issues it, its log says why the renewal fails.
           manual: docs/guides/certificates.md
 
+      - alert: EtcdClientCertificateExpiresSoon
+        expr: >-
+          min by (job, user) (quorate_tls_client_certificate_not_after_seconds{job=~".*etcd.*"}) - time() < 30 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate of the user {{ $labels.user }} of {{ $labels.job }} has less than 30 days left.
+          description: >-
+            After its end, the client fails when it next connects. Give it a new certificate, and let it connect again.
+          manual: docs/guides/certificates.md#renew-certificates
+
       - alert: EtcdAuditLinesLost
         expr: increase(quorate_audit_lines_lost_total{job=~".*etcd.*"}[15m]) > 0
         labels: { severity: warning }

@@ -87,6 +87,19 @@ tests:
           - { labels: '{alertname="EtcdCertificateExpiring", instance="a", file="ca.pem"}', value: 1 }
           - { labels: '{alertname="EtcdCertificateExpiring", instance="b", file="peer.pem"}', value: 1 }
 
+  - name: Only the certificate of a client with less than a month left raises an alert
+    interval: 1m
+    input_series:
+      - series: 'quorate_tls_client_certificate_not_after_seconds{job="etcd", instance="a", user="app"}'
+        values: 2505600x10
+      - series: 'quorate_tls_client_certificate_not_after_seconds{job="etcd", instance="a", user="root"}'
+        values: 2678400x10
+    promql_expr_test:
+      - expr: count by (alertname, user) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="EtcdClientCertificateExpiresSoon", user="app"}', value: 1 }
+
   - name: Members fail one after the other, while another cluster has a leader and an unrelated job is down
     interval: 1m
     input_series:

@@ -2,16 +2,20 @@
 //! connections.
 
 pub mod expiry;
+pub mod records;
 pub mod renewal;
 
 use crate::StartError;
 use config::{Config, Security, Side};
 use net::{Dialer, TlsAcceptor};
+use records::Records;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use syntax::Url;
 use tls::verify::Allowed;
-use tls::{Client, ClientSettings, Expiry, Handshakes, Pair, Protocol, Server, ServerSettings, Trust};
+use tls::{
+    Client, ClientSettings, Expiry, Handshakes, Pair, Protocol, Register, Remote, Server, ServerSettings, Trust,
+};
 
 /// The ALPN names of HTTP/2 and HTTP/1. The server's order decides, and gRPC needs the first.
 pub const HTTP: [&str; 2] = ["h2", "http/1.1"];
@@ -29,6 +33,8 @@ pub struct TlsContext {
     pub peers: Option<TlsAcceptor>,
     /// Connects to other members.
     pub dialer: Dialer,
+    /// The revocations that all of them enforce.
+    pub register: Arc<Register>,
 }
 
 impl TlsContext {
@@ -48,13 +54,15 @@ impl TlsContext {
         let peer_pair = server_pair(config, &security.peers, config.listen_peer_urls.iter())?;
         // Peer handshakes have their own threads, so that clients cannot delay them.
         let (for_clients, for_members) = (handshakes(clients.or(metrics))?, handshakes(peers)?);
+        let register = Arc::new(Records::of(config).map(|records| records.load()).unwrap_or_default());
         let secured = |threads: &Option<Arc<Handshakes>>, side: &Side, pair: &Option<Pair>, missing, alpn| {
             let (Some(handshakes), Some(pair)) = (threads.clone(), pair.clone()) else {
                 return Err(StartError::Config(missing));
             };
+            let remote = if side.prefix.is_empty() { Remote::Client } else { Remote::Peer };
             Ok(TlsAcceptor {
                 handshakes,
-                server: server(security, side, pair, alpn)?,
+                server: Arc::new(server(security, side, pair, alpn)?.with_register(register.clone(), remote)),
                 checks_address: side.checks_address,
             })
         };
@@ -79,13 +87,14 @@ impl TlsContext {
         });
         let (clients, metrics, peers) = (clients.transpose()?, metrics.transpose()?, peers.transpose()?);
         let is_configured = peer_pair.is_some() || security.peers.authorities.is_some();
-        let owned = security.clone();
-        let init = move || client(&owned, peer_pair.clone(), peer_name.clone());
+        let (owned, shared) = (security.clone(), register.clone());
+        let init =
+            move || client(&owned, peer_pair.clone(), peer_name.clone()).map(|it| it.with_register(shared.clone()));
         let dialer = Dialer::new(init.clone()).from(config.local_address);
         if is_configured {
             dialer.prepare(init()?).map_err(no_threads)?;
         }
-        Ok(TlsContext { clients, metrics, peers, dialer })
+        Ok(TlsContext { clients, metrics, peers, dialer, register })
     }
 
     /// The expiry times of this member's certificates. Accesses their files.
@@ -147,7 +156,7 @@ pub fn pair(flags: &[String; 2], certificate: Option<&Path>, key: Option<&Path>)
     }
 }
 
-fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -> Result<Arc<Server>, StartError> {
+fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -> Result<Server, StartError> {
     let is_requested = side.needs_certificate || side.authorities.is_some();
     let needs_certificate = side.requires_certificates();
     if is_requested && !needs_certificate {
@@ -163,7 +172,6 @@ fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -
         alpn_protocols: alpn.to_vec(),
     };
     Server::new(settings)
-        .map(Arc::new)
         .map_err(|source| StartError::Tls { context: format!("TLS ({})", flag_of(side, &source)), source })
 }
 

@@ -9,16 +9,14 @@ use proto::authpb::permission::Type;
 use proto::etcdserverpb::Member;
 use quorate_client::{Client, ErrorKind};
 use syntax::hex;
+use tls::HolderKind;
 
-use crate::admin::{Admin, ROOT_USER};
+use crate::admin::{Admin, LIFETIME_DEFAULT, ROOT_USER};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::host::{Host, check_name};
-use crate::{files, texts, update};
-
-/// A cluster refuses a new member for five seconds after one of its members has connected, and for a second after
-/// one with the same URL was added.
-const ADD_ATTEMPTS_MAX: usize = 30;
-const ADD_PAUSE: Duration = Duration::from_millis(250);
+use crate::issue::{self, Names, PASSWORD_FILE};
+use crate::running::{Running, unless, when_healthy};
+use crate::{files, folders, remove, texts, update};
 
 /// The result of [`add_member`].
 #[derive(Debug)]
@@ -32,36 +30,48 @@ pub struct AddedMember {
 /// Adds a learner to the running cluster, and writes its folder: `output`, or else one beside the admin folder.
 pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, warn: Warn<'_>) -> Result<AddedMember> {
     let (folder, common) = (admin.new_folder(output, &host.name)?, admin.common()?);
-    let (client, mut members) = admin.connect().await?;
+    let settings = texts::configuration(host, "", "existing", common.text())?;
+    // A company's authority may exclude the name.
+    let (holder, names) = (issue::host(&admin.ledger()?, &host.name), issue::configured_names(&settings));
+    issue::host_issuer(admin, &admin.issuer("client")?, "client", &holder, &names, LIFETIME_DEFAULT)?;
+    let running = Running::connect(admin).await?;
+    let (folders, mut members) = (folders::all(admin, Some(&running), warn)?, running.members.clone());
     let is_added = |member: &Member| member.name.is_empty() && member.peer_urls == [host.peer_url()];
     for other in members.iter().filter(|member| !is_added(member)) {
         let name = if other.name.is_empty() { hex(other.id) } else { other.name.clone() };
         host.check_beside(&name, other.peer_urls.iter().chain(&other.client_urls))?;
     }
+    match running.member_on(admin, &host.name) {
+        Some(other) if !is_added(other) => {
+            return Err(Error::Argument(format!(
+                "the member {:x} has the folder {}; give another name",
+                other.id, host.name
+            )));
+        }
+        // The earlier host of this name could not be revoked later without the new one.
+        None if remove::revoke_host(admin, &running, &host.name).await? => {
+            warn(Warning::HostRevoked(host.name.clone()))
+        }
+        _ => {}
+    }
     if !members.iter().any(is_added) {
-        members = add_learner(&client, host, &members).await?;
+        members = add_learner(&running.client, host, &members).await?;
     }
 
     members.iter_mut().filter(|member| is_added(member)).for_each(|member| member.name.clone_from(&host.name));
-    let configuration = texts::configuration(host, &texts::initial_cluster(&members), "existing", &common);
-    update::follow_members(&update::neighbours(admin, warn)?, &members)?;
-    files::create_folder(&folder, || admin.write_member(&folder, host, &configuration))?;
+    let settings = texts::joining(settings, &texts::initial_cluster(&members))?;
+    update::follow_members(&folders, &members)?;
+    files::create_folder(&folder, || issue::write_member(admin, &folder, host, &settings, &Names::new(), warn))?;
+    let mut others = folders.iter().flat_map(|folder| &folder.names);
+    if let Some(parent) = others.find(|other| names.iter().any(|own| tls::is_below(own, other))) {
+        warn(Warning::BelowOtherHost(parent.clone()));
+    }
     Ok(AddedMember { folder, members: members.len() })
 }
 
 /// Returns the new member list.
 async fn add_learner(client: &Client, host: &Host, members: &[Member]) -> Result<Vec<Member>> {
-    let mut added = client.member_add_as_learner(vec![host.peer_url()]).await;
-    for _ in 1..ADD_ATTEMPTS_MAX {
-        let is_early = |error: &quorate_client::Error| {
-            error.has_message("etcdserver: unhealthy cluster") || error.kind() == ErrorKind::MemberNotFound
-        };
-        if !added.as_ref().is_err_and(is_early) {
-            break;
-        }
-        tokio::time::sleep(ADD_PAUSE).await;
-        added = client.member_add_as_learner(vec![host.peer_url()]).await;
-    }
+    let added = when_healthy(async || client.member_add_as_learner(vec![host.peer_url()]).await).await;
     added.map(|added| added.members).map_err(|error| match members.iter().find(|member| member.is_learner) {
         Some(learner) if error.kind() == ErrorKind::TooManyLearners => {
             Error::PendingLearner { id: learner.id, urls: learner.peer_urls.join(","), source: error }
@@ -86,16 +96,17 @@ pub enum Access {
 pub struct Application {
     user: String,
     access: Access,
+    uses_gateway: bool,
 }
 
 impl Application {
-    /// Checks the name. The user root cannot be limited to a prefix.
-    pub fn new(user: &str, access: Access) -> Result<Application> {
+    /// Checks the name. The user root cannot be limited to a prefix. A client of the JSON gateway gets a password.
+    pub fn new(user: &str, access: Access, uses_gateway: bool) -> Result<Application> {
         check_name(user)?;
-        if user == ROOT_USER && access != Access::Root {
+        if user == ROOT_USER && (access != Access::Root || uses_gateway) {
             return Err(Error::Argument("root may do everything; give another name".to_owned()));
         }
-        Ok(Application { user: user.to_owned(), access })
+        Ok(Application { user: user.to_owned(), access, uses_gateway })
     }
 }
 
@@ -112,13 +123,24 @@ pub struct AddedClient {
 /// else one beside the admin folder. The `lifetime` of the certificate is a year by default.
 pub async fn add_client(
     admin: &Admin,
-    Application { user, access }: &Application,
+    Application { user, access, uses_gateway }: &Application,
     output: Option<PathBuf>,
     lifetime: Option<Duration>,
     warn: Warn<'_>,
 ) -> Result<AddedClient> {
     let folder = admin.new_folder(output, user)?;
-    let (client, members) = admin.connect().await?;
+    let running = Running::connect(admin).await?;
+    let (Running { client, members, users, .. }, earlier) =
+        (&running, admin.ledger()?.current(HolderKind::Client, user));
+    let exists = users.iter().flatten().any(|it| it == user);
+    if exists && *uses_gateway {
+        return Err(Error::PasswordUnknown(user.clone()));
+    } else if !exists && admin.may_have_issued(&earlier)? {
+        // etcd or an older member may have deleted an earlier user of this name, without a revocation.
+        admin.record(|ledger| ledger.revoke(earlier))?;
+        running.exchange_revocations(admin).await?;
+    }
+    let (holder, password) = (admin.ledger()?.current(HolderKind::Client, user), uses_gateway.then(new_password));
     let limit = match access {
         Access::Read(prefix) => Some((prefix, Type::Read)),
         Access::ReadWrite(prefix) => Some((prefix, Type::Readwrite)),
@@ -128,7 +150,7 @@ pub async fn add_client(
         let (key, range_end) = quorate_client::range::prefix_range(prefix.as_bytes());
         Permission { perm_type: kind.into(), key, range_end }
     });
-    grant(&client, user, permission).await?;
+    grant(client, user, password.as_deref(), permission).await?;
     if !client.auth_status().await?.enabled {
         warn(Warning::AuthDisabled);
     }
@@ -140,16 +162,19 @@ pub async fn add_client(
             warn(Warning::Wildcard);
         }
     }
-    let endpoints = update::all_client_urls(&members);
-    let issued = files::create_folder(&folder, || admin.write_client(&folder, user, &endpoints, lifetime))?;
+    let endpoints = update::all_client_urls(members);
+    let issued = files::create_folder(&folder, || {
+        password.iter().try_for_each(|password| files::write(&folder.join(PASSWORD_FILE), password, files::SECRET))?;
+        issue::write_client(admin, &folder, &holder, &endpoints, lifetime)
+    })?;
     Ok(AddedClient { folder, expiry: issued.not_after })
 }
 
 /// Takes the missing steps to a user with only this permission, or with the role root for `None`.
-async fn grant(client: &Client, user: &str, permission: Option<Permission>) -> Result<()> {
+async fn grant(client: &Client, user: &str, password: Option<&str>, permission: Option<Permission>) -> Result<()> {
     let role = if permission.is_some() { user } else { ROOT_USER };
-    let roles = found(client.user_get(user).await, ErrorKind::UserNotFound)?.map(|found| found.roles);
-    let permissions = found(client.role_get(role).await, ErrorKind::RoleNotFound)?.map(|found| found.perm);
+    let roles = unless(client.user_get(user).await, ErrorKind::UserNotFound)?.map(|found| found.roles);
+    let permissions = unless(client.role_get(role).await, ErrorKind::RoleNotFound)?.map(|found| found.perm);
     let is_other = |granted: &Permission| permission.as_ref().is_some_and(|wanted| wanted != granted);
     if roles.iter().flatten().any(|granted| granted != role) || permissions.iter().flatten().any(is_other) {
         return Err(Error::OtherPermissions(user.to_owned()));
@@ -162,15 +187,19 @@ async fn grant(client: &Client, user: &str, permission: Option<Permission>) -> R
         client.role_grant_permission(role, permission).await?;
     }
     if roles.is_none() {
-        client.user_add_without_password(user).await?;
+        match password {
+            Some(password) => client.user_add(user, password).await?,
+            None => client.user_add_without_password(user).await?,
+        };
     }
     client.user_grant_role(user, role).await?;
     Ok(())
 }
 
-fn found<T>(response: quorate_client::Result<T>, missing: ErrorKind) -> Result<Option<T>> {
-    match response {
-        Err(error) if error.kind() == missing => Ok(None),
-        response => Ok(Some(response?)),
-    }
+/// 128 random bits in hexadecimal.
+fn new_password() -> String {
+    let mut bytes = [0; 16];
+    aws_lc_rs::rand::fill(&mut bytes).expect("the system provides random numbers");
+    // With a letter first, no configuration file takes it for a number.
+    format!("p{:032x}", u128::from_le_bytes(bytes))
 }

@@ -2,27 +2,18 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use futures_util::future::select_ok;
-use proto::etcdserverpb::{Member, MemberListRequest};
-use quorate_client::{Client, Config, Tls, Trouble};
-use tls::verify::Refusal;
-use tls::{HandshakeError, Issued, Issuer, Pair, Subject};
+use tls::{Holder, Issuer, LEDGER_FILE, Ledger, Pair};
 
-use crate::error::{Error, Result, troubles};
+use crate::error::{Error, Result};
 use crate::files::{self, PUBLIC, SECRET};
-use crate::host::Host;
-use crate::texts::{self, Holder};
+use crate::settings::Settings;
 
 pub const ROOT_USER: &str = "root";
 /// The two authorities. The state of the last decides whether a rotation is in progress.
 pub const SIDES: [&str; 2] = ["peer", "client"];
 pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-/// The time limit of each request.
-const TIMEOUT: Duration = Duration::from_secs(5);
-/// The same for a command that also works without the cluster.
-const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The folder of the operator. Other processes cannot open it while this exists.
 pub struct Admin {
@@ -36,6 +27,23 @@ pub fn trusted_file(folder: &Path, side: &str) -> PathBuf {
 
 pub fn issuer_file(folder: &Path, side: &str) -> PathBuf {
     folder.join(format!("authority/{side}-issuer.pem"))
+}
+
+pub fn ledger_file(folder: &Path) -> PathBuf {
+    folder.join("authority").join(LEDGER_FILE)
+}
+
+/// Reads and checks the file of a company's authority.
+pub fn read_authority(path: &Path) -> Result<Issuer> {
+    let issuer = Issuer::read(path)?;
+    let problem = if issuer.host().is_some() || issuer.is_generated() {
+        "is from `etcdutl cluster`; give one that only this cluster uses"
+    } else if !issuer.has_root() || issuer.has_predecessor() {
+        "must have the authority's certificate once, then those of its issuers up to the root, and its key"
+    } else {
+        return Ok(issuer.check().map(|()| issuer)?);
+    };
+    Err(Error::Argument(format!("{} {problem}", path.display())))
 }
 
 pub fn authority_name(side: &str) -> String {
@@ -57,17 +65,15 @@ pub fn set_endpoints(folder: &Path, endpoints: &[String]) -> Result<()> {
 }
 
 impl Admin {
-    /// Writes the folder of a new cluster.
-    pub(crate) fn create(path: PathBuf, common: &str, endpoints: &[String]) -> Result<Admin> {
-        let admin = Admin { path, _lock: None };
-        files::create_directory(&admin.path.join("authority"))?;
+    /// Writes the authorities and the settings of a new cluster. `given` is a company's authority for the client port.
+    pub(crate) fn create(path: PathBuf, common: &str, mut given: Option<Issuer>) -> Result<Admin> {
         for side in SIDES {
-            let issuer = Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), None)?;
-            admin.set_authority(side, &issuer, &issuer.added_to(b""))?;
+            let generate = || Issuer::generate(&issuer_file(&path, side), &authority_name(side), None);
+            let issuer = given.take_if(|_| side == "client").map_or_else(generate, Ok)?;
+            write_authority(&path, side, &issuer, &issuer.added_to(b""))?;
         }
-        files::write(&admin.path.join("common.yaml"), common, PUBLIC)?;
-        admin.write_client(&admin.path, ROOT_USER, endpoints, None)?;
-        Ok(admin)
+        files::write(&path.join("common.yaml"), common, PUBLIC)?;
+        Ok(Admin { path, _lock: None })
     }
 
     /// Opens and locks an admin folder.
@@ -99,115 +105,95 @@ impl Admin {
         files::read(&trusted_file(&self.path, side))
     }
 
-    /// The trusted authorities are replaced first. After an interruption, the old issuer shows the step as not taken.
-    pub(crate) fn set_authority(&self, side: &str, issuer: &Issuer, trusted: &str) -> Result<()> {
-        write_authority(&self.path, side, issuer, trusted)
+    /// The content of a client's `ca.pem`. OpenSSL needs the root above a company's authority. Members must not trust
+    /// that, or each certificate of the company would name a user.
+    pub(crate) fn trusted_by_clients(&self) -> Result<String> {
+        let mut text = format!("{}\n", self.trusted("client")?.trim_end());
+        for root in self.retiring("client")?.iter().chain([&self.issuer("client")?]).map(Issuer::root_pem) {
+            if !text.contains(&root) {
+                text += &root;
+            }
+        }
+        Ok(text)
     }
 
-    fn endpoints(&self) -> Result<Vec<String>> {
+    /// The authorities before each rotation, oldest first.
+    pub(crate) fn previous(&self, side: &str) -> Vec<Issuer> {
+        files::entries(&self.path.join("previous")).iter().flat_map(|it| Issuer::read(&issuer_file(it, side))).collect()
+    }
+
+    /// Those of them that are replaced, and still trusted.
+    pub(crate) fn retiring(&self, side: &str) -> Result<Vec<Issuer>> {
+        let (current, trusted) = (self.issuer(side)?.id(), self.trusted(side)?);
+        Ok(self
+            .previous(side)
+            .into_iter()
+            .filter(|it| it.id() != current && it.is_trusted(trusted.as_bytes()))
+            .collect())
+    }
+
+    /// Whether the hosts have got the key of a current authority.
+    pub(crate) fn has_shared_keys(&self) -> Result<bool> {
+        Ok(self.issuer("peer")?.is_shared() || self.issuer("client")?.is_shared())
+    }
+
+    /// The same, also during the rotation that ends this.
+    pub(crate) fn trusts_shared_keys(&self) -> Result<bool> {
+        Ok(self.has_shared_keys()?
+            || self.retiring("peer")?.iter().chain(&self.retiring("client")?).any(Issuer::is_shared))
+    }
+
+    pub(crate) fn ledger(&self) -> Result<Ledger> {
+        Ok(Ledger::read(&ledger_file(&self.path))?)
+    }
+
+    /// Changes the ledger, and returns it.
+    pub(crate) fn record(&self, change: impl FnOnce(&mut Ledger)) -> Result<Ledger> {
+        let old = self.ledger()?;
+        let mut new = old.clone();
+        change(&mut new);
+        if new != old {
+            files::write(&ledger_file(&self.path), &new.to_string(), PUBLIC)?;
+        }
+        Ok(new)
+    }
+
+    /// Whether a client may have a valid certificate. Authorities with shared keys had no ledger.
+    pub(crate) fn may_have_issued(&self, holder: &Holder) -> Result<bool> {
+        let is_recorded = self.ledger()?.valid(holder.kind).any(|it| it == *holder);
+        Ok(is_recorded || (holder.generation == 0 && self.trusts_shared_keys()?))
+    }
+
+    pub(crate) fn endpoints(&self) -> Result<Vec<String>> {
         Some(endpoints(&self.path)?)
             .filter(|urls| !urls.is_empty())
             .ok_or_else(|| Error::NoEndpoints(self.path.clone()))
     }
 
     /// The settings that all members share, without a marker that would end the YAML document before them.
-    pub(crate) fn common(&self) -> Result<String> {
+    pub(crate) fn common(&self) -> Result<Settings> {
         let file = self.path.join("common.yaml");
         let text = files::read(&file)?;
-        if !text.contains("peer-transport-security") {
-            return Err(Error::NoTls(file));
-        }
-        Ok(text.lines().filter(|line| line.trim_end() != "---").flat_map(|line| [line, "\n"]).collect())
+        let lines = text.lines().map(|line| if line.trim_end() == "---" { "" } else { line });
+        let settings = Settings::parse(&file, lines.flat_map(|line| [line, "\n"]).collect())?;
+        if settings.has("peer-transport-security") { Ok(settings) } else { Err(Error::NoTls(file)) }
     }
 
-    pub(crate) fn write_member(&self, folder: &Path, host: &Host, configuration: &str) -> Result<()> {
-        self.copy_authorities(folder)?;
-        files::write(&folder.join("etcd.default"), &texts::unit_settings(&host.name), SECRET)?;
-        files::write(&folder.join("etcd.yaml"), configuration, PUBLIC)
+    /// The lifetime of the certificates that the operator issues for hosts.
+    pub(crate) fn host_lifetime(&self) -> Duration {
+        let given = self.common().ok().and_then(|it| archive::time::parse_period(it.get("issued-cert-lifetime")?));
+        given.filter(|it| tls::ISSUED_LIFETIMES.contains(it)).unwrap_or(LIFETIME_DEFAULT)
     }
 
+    /// Copies the authorities with their keys.
     pub(crate) fn copy_authorities(&self, folder: &Path) -> Result<()> {
-        files::create_directory(&folder.join("authority"))?;
         SIDES.into_iter().try_for_each(|side| write_authority(folder, side, &self.issuer(side)?, &self.trusted(side)?))
     }
-
-    pub(crate) fn write_client(
-        &self,
-        folder: &Path,
-        user: &str,
-        endpoints: &[String],
-        lifetime: Option<Duration>,
-    ) -> Result<Issued> {
-        set_endpoints(folder, endpoints)?;
-        let issued = self.renew_client(folder, user, lifetime)?;
-        let holder = if folder == self.path { Holder::Operator } else { Holder::Application };
-        files::write(&folder.join("env"), &texts::env(user, fastrand::u64(..), holder), PUBLIC)?;
-        Ok(issued)
-    }
-
-    /// Without a `lifetime`, the certificate gets that of its predecessor.
-    pub(crate) fn renew_client(&self, folder: &Path, user: &str, lifetime: Option<Duration>) -> Result<Issued> {
-        let issuer = self.issuer("client")?;
-        files::write(&folder.join("ca.pem"), &self.trusted("client")?, PUBLIC)?;
-        Ok(issuer.issue(&pair(folder), &subject(folder, user, lifetime), SystemTime::now())?)
-    }
-
-    /// A client of the cluster as root. The certificate is renewed if that is due.
-    fn root_client(&self) -> Result<Client> {
-        self.issuer("client")?.renew(&pair(&self.path), &subject(&self.path, ROOT_USER, None), SystemTime::now())?;
-        self.client(self.endpoints()?, trusted_file(&self.path, "client"))
-    }
-
-    /// A client of the cluster as root, and the members.
-    pub(crate) async fn connect(&self) -> Result<(Client, Vec<Member>)> {
-        let client = self.root_client()?;
-        let members = client
-            .member_list(MemberListRequest { linearizable: true })
-            .await
-            .map_err(|source| Error::Unreachable { endpoints: self.path.join("endpoints"), source })?;
-        Ok((client, members.members))
-    }
-
-    /// The members, if one answers soon. Without a quorum, its own list is used.
-    ///
-    /// Fails if the members have an authority that this folder lacks. Its files would undo a rotation.
-    pub(crate) async fn members_if_running(&self) -> Result<Option<Vec<Member>>> {
-        let client = self.root_client()?.with_timeout(Some(SHORT_TIMEOUT));
-        // All endpoints are asked at once. A member that was just removed has an outdated list, and no quorum.
-        let each = client.endpoints().iter().map(|url| client.at(url)).collect::<quorate_client::Result<Vec<_>>>()?;
-        let asked = each.iter().map(|one| Box::pin(one.member_list(MemberListRequest { linearizable: true })));
-        let (current, local) = tokio::join!(select_ok(asked), client.member_list(MemberListRequest::default()));
-        match current.map(|(list, _)| list).or(local) {
-            Ok(list) => Ok(Some(list.members)),
-            Err(error) if troubles(&error).iter().any(is_unknown_authority) => Err(Error::Outdated(self.path.clone())),
-            Err(_) => Ok(None),
-        }
-    }
-
-    /// A client as root that trusts the `authorities` in a file.
-    pub(crate) fn client(&self, endpoints: Vec<String>, authorities: PathBuf) -> Result<Client> {
-        let Pair { certificate, key } = pair(&self.path);
-        let tls = Tls::default().with_authorities(authorities).with_pair(certificate, key);
-        Client::new(Config::to(endpoints).with_tls(tls).with_timeout(TIMEOUT)).map_err(Error::Connection)
-    }
 }
 
-/// Whether no trusted authority has signed the certificate of the endpoint.
-fn is_unknown_authority(trouble: &Trouble) -> bool {
-    matches!(
-        trouble.source().and_then(|source| source.downcast_ref::<HandshakeError>()),
-        Some(HandshakeError::Refused(
-            Refusal::UnknownAuthority { .. } | Refusal::SelfSigned { .. } | Refusal::OtherKey { .. }
-        ))
-    )
-}
-
-fn write_authority(folder: &Path, side: &str, issuer: &Issuer, trusted: &str) -> Result<()> {
+/// The trusted authorities are replaced first. After an interruption, the old issuer shows the step as not taken.
+pub fn write_authority(folder: &Path, side: &str, issuer: &Issuer, trusted: &str) -> Result<()> {
+    files::create_directory(&folder.join("authority"))?;
     let (public, secret) = (trusted_file(folder, side), issuer_file(folder, side));
     Ok(tls::replace_files(&[(&public, trusted, PUBLIC), (&secret, &issuer.to_pem(), SECRET)])?)
-}
-
-fn subject(folder: &Path, user: &str, lifetime: Option<Duration>) -> Subject {
-    let lifetime = lifetime.or_else(|| pair(folder).lifetime()).unwrap_or(LIFETIME_DEFAULT);
-    Subject { name: user.to_owned(), hosts: Vec::new(), lifetime }
 }

@@ -7,10 +7,6 @@ use inspect::words::list;
 use quorate_client::Trouble;
 use syntax::go::system_error;
 
-const FOREIGN: &str = "has no certificate and key from the authorities of the admin folder. It belongs to another \
-                       cluster, the admin folder is an outdated copy, or a file is missing or a link. `add-client \
-                       --output` writes a new folder for a client";
-
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 /// Why an operation has failed.
@@ -22,9 +18,17 @@ pub enum Error {
     /// This folder was given as the admin folder, but is none.
     #[error("{} is not the folder `admin` from `etcdutl cluster init`", .0.display())]
     NotAdmin(PathBuf),
-    /// This folder was given for renewal, but its keys are not from the admin folder.
-    #[error("{} {}", .0.display(), FOREIGN)]
-    Foreign(PathBuf),
+    /// This folder was given for renewal, but must get no new keys.
+    #[error("{} {}", .0.display(), .1)]
+    Skipped(PathBuf, Skip),
+    /// A file of settings is invalid, or cannot be edited.
+    #[error("{}: {reason}", path.display())]
+    Yaml {
+        /// The file.
+        path: PathBuf,
+        /// The problem and its remedy.
+        reason: String,
+    },
     /// A file or a directory cannot be accessed.
     #[error("cannot {action} {}: {}", path.display(), system_error(source))]
     File {
@@ -54,7 +58,7 @@ pub enum Error {
     /// This admin folder is from before a rotation.
     #[error(
         "the members have an authority that {} lacks, so it is probably an outdated copy; nothing was changed. Use \
-         the current admin folder. If the hosts are outdated instead, copy `authority` to them",
+         the current admin folder. If the hosts are outdated instead, give each its own `authority`",
         .0.display()
     )]
     Outdated(PathBuf),
@@ -103,19 +107,77 @@ pub enum Error {
     /// Only one of the two authorities has a successor.
     #[error("the first step was interrupted; run `etcdutl cluster rotate` again")]
     RotationInterrupted,
-    /// The end of the rotation would cut members off.
+    /// The end of the rotation would cut these members off. Each name has its reason in parentheses.
     #[error(
-        "the new authority is missing on {}; nothing was changed. Copy the files in {} to the hosts first. --force \
-         goes on without a member, which is then cut off until it has the files",
-        list(members),
-        authority.display()
+        "the new authority is missing on {}; nothing was changed. First give each host the `authority` of its own \
+         folder. --force goes on without a member, which is then cut off until it has the files",
+        list(.0)
     )]
-    AuthorityMissing {
-        /// Their names, each with its reason in parentheses.
-        members: Vec<String>,
-        /// The folder with the files that they lack.
-        authority: PathBuf,
+    AuthorityMissing(Vec<String>),
+    /// The same for clients.
+    #[error(
+        "these clients still use an old certificate: {}; nothing was changed. Give them their new files, and let them \
+         connect again. --skip-clients goes on, and they then need the files for their next connection",
+        list(.0)
+    )]
+    OldClients(Vec<String>),
+    /// A rotation could not be completed, for this reason.
+    #[error("nothing was changed: {0}")]
+    NotRotated(String),
+    /// These members could not use the files of a rotation.
+    #[error("etcd or an older Quorate runs on {}, and cannot use the new files; nothing was changed. Do the upgrade first", list(.0))]
+    OlderMembers(Vec<String>),
+    /// No host can be revoked.
+    #[error(
+        "all hosts have the keys of the authorities, so none can be revoked; nothing was changed. Run `etcdctl member \
+         remove`, and then `etcdutl cluster rotate` through to its last step"
+    )]
+    SharedKeys,
+    /// The name of a member is not that of its host.
+    #[error(
+        "the member {member} has the files of the host {host}; nothing was changed. To remove both, run `etcdctl \
+         member remove {id:x}`, and then `etcdutl cluster remove-member {host}`"
+    )]
+    OtherName {
+        /// The id of the member.
+        id: u64,
+        /// Its name.
+        member: String,
+        /// The name in its certificates.
+        host: String,
     },
+    /// The cluster has not confirmed the removal of the member.
+    #[error(
+        "cannot remove the member, so its host is not revoked; `etcdctl doctor` shows the state of the cluster ({0})"
+    )]
+    NotRemoved(#[source] quorate_client::Error),
+    /// A folder for the gateway needs the password of this user.
+    #[error(
+        "the user {0} exists, and only a new one gets a password. Copy its folder, give another name, or run `etcdutl \
+         cluster remove-client {0}` first"
+    )]
+    PasswordUnknown(String),
+}
+
+/// Why a folder gets no new keys. The text continues a sentence about the folder.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Skip {
+    /// Its keys are not from the admin folder.
+    #[error(
+        "has no certificate and key from the authorities of the admin folder. It belongs to another cluster, the admin \
+         folder is an outdated copy, or a file is missing or a link. `add-client --output` writes a new folder for a \
+         client"
+    )]
+    Foreign,
+    /// Its holder is revoked.
+    #[error("is that of the removed {} {}, whose certificates are revoked", .0.kind, .0.name)]
+    Revoked(tls::Holder),
+    /// The cluster has no such user.
+    #[error("is that of the user {0}, who does not exist")]
+    NoUser(String),
+    /// The cluster has no member on this host.
+    #[error("is that of a host {0} that has no member. `etcdctl doctor --production` says if it still has access")]
+    NoMember(String),
 }
 
 /// The failed endpoints of a deadline error.
@@ -129,8 +191,26 @@ pub(crate) fn troubles(error: &quorate_client::Error) -> &[Trouble] {
 /// What the operator should know, although the operation continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
-    /// This folder is beside the admin folder, but its keys are not from there.
-    Skipped(PathBuf),
+    /// This folder is beside the admin folder, but gets no new keys.
+    Skipped(PathBuf, Skip),
+    /// Without the cluster, only the removals in the admin folder are known.
+    RemovalsUnknown,
+    /// These members know no revocations.
+    NotEnforced(Vec<String>),
+    /// The hosts can still issue any certificate.
+    SharedKeys,
+    /// This folder has the keys of the authorities, and so no list of names.
+    NamesFromUrls(PathBuf),
+    /// The name of a new host is a subdomain of this name of another.
+    BelowOtherHost(String),
+    /// This user has the role of the removed application.
+    RoleKept(String),
+    /// The earlier host with the name of a new one was revoked.
+    HostRevoked(String),
+    /// This host cannot renew its certificate for the client port.
+    OperatorRenews(String),
+    /// These clients still use a certificate of a retired authority.
+    ClientsCutOff(Vec<String>),
     /// The member with this peer URL has not started, so its authorities cannot be checked.
     NotStarted(String),
     /// The member of this old folder had its data or its log elsewhere.
@@ -154,7 +234,39 @@ pub enum Warning {
 impl fmt::Display for Warning {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Warning::Skipped(path) => write!(out, "{} is skipped, because it {FOREIGN}", path.display()),
+            Warning::Skipped(path, reason) => write!(out, "{} is skipped, because it {reason}", path.display()),
+            Warning::RemovalsUnknown => out.write_str(
+                "no quorum answers, so removals with etcdctl are unknown. Do not hand out the folder of a removed \
+                 member or a deleted user",
+            ),
+            Warning::NotEnforced(names) => {
+                write!(out, "etcd or an older Quorate runs on {}, and accepts revoked certificates", list(names))
+            }
+            Warning::SharedKeys => out.write_str(
+                "hosts can issue any certificate until `etcdutl cluster rotate` is finished and they have its files",
+            ),
+            Warning::NamesFromUrls(path) => {
+                write!(out, "{} gets no name; until a rotation, its member takes the names of its URLs", path.display())
+            }
+            Warning::BelowOtherHost(name) => {
+                write!(out, "the hosts with the name {name} can also sign for the new one, until the next rotation")
+            }
+            Warning::RoleKept(user) => write!(out, "the role is kept, because the user {user} has it too"),
+            Warning::HostRevoked(name) => {
+                write!(out, "the earlier host {name} is now revoked; use only the new folder")
+            }
+            Warning::OperatorRenews(name) => write!(
+                out,
+                "the authority allows no intermediate, so {name} cannot renew its certificate. Run `etcdutl cluster \
+                 renew` in time, and copy its folder `authority` again"
+            ),
+            Warning::ClientsCutOff(names) => {
+                write!(
+                    out,
+                    "these clients still use an old certificate, and cannot connect again with it: {}",
+                    list(names)
+                )
+            }
             Warning::NotStarted(url) => {
                 write!(out, "the member at {url} has not started; copy its folder again before it does")
             }

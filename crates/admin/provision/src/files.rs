@@ -3,7 +3,7 @@
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::error::{Error, Result};
 
@@ -21,6 +21,13 @@ pub fn read(path: &Path) -> Result<String> {
 
 pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
     Ok(tls::replace_files(&[(path, text, mode)])?)
+}
+
+/// The paths in a directory, sorted. One that cannot be read has none.
+pub fn entries(directory: &Path) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> = fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path()).collect();
+    paths.sort();
+    paths
 }
 
 /// Creates a directory and its parents, for their owner only.

@@ -105,6 +105,15 @@ pub fn check_name(name: &str) -> Result<()> {
     }
 }
 
+/// Checks a further name or address of a host, and returns its form in a certificate.
+pub fn certificate_name(text: &str) -> Result<String> {
+    let bare = text.trim().trim_start_matches('[').trim_end_matches(']');
+    match (Address::new(bare).problem(), tls::host_name(bare)) {
+        (None, Some(name)) => Ok(name),
+        (problem, _) => Err(Error::Argument(format!("{text:?} {}", problem.unwrap_or("is no name")))),
+    }
+}
+
 impl Host {
     /// Parses `NAME=HOST[:PORT]`.
     pub fn parse(text: &str) -> Result<Host> {

@@ -1,13 +1,13 @@
 //! Sets up a secure cluster as folders of ordinary files, and maintains them.
 //!
 //! ```text
-//!   admin ── authority/, common.yaml ──▶ a folder for each member
+//!   admin ── two issuers, settings ────▶ a folder for each member
 //!         ── a certificate ────────────▶ a folder for each application
 //! ```
 //!
 //! [`init()`] writes the first folders, and [`Layout`] those of a restored cluster. All other operations take the
-//! [`Admin`] folder. Only [`renew`] and [`rotate()`] replace keys. They and [`add_member`] also update
-//! the lists of members.
+//! [`Admin`] folder. Only [`renew`] and [`rotate()`] replace keys. They, [`add_member`] and [`remove_member`] also
+//! update the lists of members.
 //!
 //! This crate must never print, or put a key into a message. Warnings go to a callback.
 
@@ -15,20 +15,25 @@ mod add;
 mod admin;
 mod error;
 mod files;
+mod folders;
 mod host;
 mod init;
+mod issue;
+mod remove;
 mod restore;
 mod rotate;
+mod running;
 mod settings;
 mod texts;
 mod update;
 
 pub use add::{Access, AddedClient, AddedMember, Application, add_client, add_member};
 pub use admin::Admin;
-pub use error::{Error, Warn, Warning};
+pub use error::{Error, Skip, Warn, Warning};
 pub use host::{Address, Host, check_name};
 pub use init::{archive_location, init};
+pub use remove::{remove_client, remove_member};
 pub use restore::{Backup, Layout};
 pub use rotate::{Checks, Rotation, Step, rotate};
 pub use texts::STATE_DIRECTORY;
-pub use update::{Renewal, Renewed, renew};
+pub use update::{Changes, Renewal, Renewed, renew};

@@ -6,15 +6,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use archive::read::Restored;
 use archive::{Credentials, Retain};
-use serde_json::Value;
+use tls::{HolderKind, LEDGER_FILE, Ledger};
 
-use crate::admin::{Admin, LIFETIME_DEFAULT, ROOT_USER, endpoints, set_endpoints};
+use crate::admin::{Admin, LIFETIME_DEFAULT, endpoints, set_endpoints};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
+use crate::folders::{self, Folder};
 use crate::host::Host;
 use crate::init::archive_location;
-use crate::update::{self, Folder};
-use crate::{settings, texts};
+use crate::issue::{self, Names};
+use crate::settings::Settings;
+use crate::texts;
 
 /// The beginning of 2026, from which [`first_revision`] counts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
@@ -64,7 +66,7 @@ impl<'a> Layout<'a> {
             )));
         }
         files::check_unused(output)?;
-        let folders = admin.map(|admin| update::neighbours(admin, warn)).transpose()?.unwrap_or_default();
+        let folders = admin.map(|admin| folders::all(admin, None, warn)).transpose()?.unwrap_or_default();
         let hosts = match (admin, hosts) {
             (Some(admin), []) => Host::parse_all(&former_hosts(admin, &folders)?)?,
             (None, []) => {
@@ -78,7 +80,7 @@ impl<'a> Layout<'a> {
         };
         let layout = Layout { hosts, admin, folders, output };
         for (path, text) in layout.hosts.iter().filter_map(|host| layout.former(host)) {
-            if settings::get(&text, "data-dir") != Some("data") || settings::get(&text, "wal-dir").is_some() {
+            if text.get("data-dir") != Some("data") || text.get("wal-dir").is_some() {
                 warn(Warning::DataMoved(path.to_owned()));
             }
             let others = fs::read_dir(path)
@@ -94,20 +96,20 @@ impl<'a> Layout<'a> {
 
     /// The old folder of a member, and its `etcd.yaml`. A new name takes that of another member, because `common.yaml`
     /// can lack a setting, and has none of the files that settings name.
-    fn former(&self, host: &Host) -> Option<(&Path, String)> {
-        let own = configurations(&self.folders).find(|(_, text)| settings::get(text, "name") == Some(&host.name));
+    fn former(&self, host: &Host) -> Option<(&Path, &Settings)> {
+        let own = configurations(&self.folders).find(|(_, text)| text.get("name") == Some(&host.name));
         let current = endpoints(&self.admin?.path).unwrap_or_default();
-        let is_removed = |text: &str| !client_urls(text).any(|url| current.iter().any(|it| it == url));
+        let is_removed = |text: &Settings| !client_urls(text).any(|url| current.iter().any(|it| it == url));
         own.or_else(|| configurations(&self.folders).min_by_key(|(_, text)| is_removed(text)))
     }
 
-    fn settings(&self) -> Option<String> {
-        self.former(&self.hosts[0]).map(|(_, text)| text).or_else(|| self.admin?.common().ok())
+    fn settings(&self) -> Option<Settings> {
+        self.former(&self.hosts[0]).map(|(_, text)| text.clone()).or_else(|| self.admin?.common().ok())
     }
 
     /// Where the old folders have the archive.
     pub fn archive(&self) -> Option<String> {
-        settings::get(&self.settings()?, "archive-location").map(str::to_owned)
+        self.settings()?.get("archive-location").map(str::to_owned)
     }
 
     /// The new location of the archive. Without the old folders, that is `source` unless another one is `given`.
@@ -127,7 +129,7 @@ impl<'a> Layout<'a> {
         credentials: Credentials,
         warn: Warn<'_>,
     ) -> Backup<'b> {
-        let has_setting = |part: &str| self.settings().is_some_and(|text| settings::contain(&text, part));
+        let has_setting = |part: &str| self.settings().is_some_and(|text| has_archive_arg(&text, part));
         let (retain, flag) = (state.retain, format!("--retain={}", state.retain));
         if !state.recipients.is_empty() && !has_setting("--recipient") {
             warn(Warning::OnlyIdentity);
@@ -147,22 +149,23 @@ impl<'a> Layout<'a> {
     }
 
     /// Writes all folders, and returns those of the members with their revision. If that fails, none is left.
-    pub fn write(&self, backup: &Backup<'_>, snapshot: &Path) -> Result<(Vec<PathBuf>, i64)> {
+    pub fn write(&self, backup: &Backup<'_>, snapshot: &Path, warn: Warn<'_>) -> Result<(Vec<PathBuf>, i64)> {
         let revision = first_revision(backup.state.highest_revision, SystemTime::now())?;
         files::create_folder(self.output, || {
             let admin = self.write_clients(backup)?;
             let common = admin.common()?;
-            let texts: Vec<String> = self.hosts.iter().map(|host| self.configuration(host, &common)).collect();
+            let texts =
+                self.hosts.iter().map(|host| self.configuration(host, common.text())).collect::<Result<Vec<_>>>()?;
             let entries = self
                 .hosts
                 .iter()
                 .zip(&texts)
                 .flat_map(|(host, text)| peer_urls(text).split(',').map(|url| format!("{}={url}", host.name)));
             let initial_cluster = entries.collect::<Vec<_>>().join(",");
-            let write = |(host, text): (&Host, &String)| {
+            let write = |(host, text): (&Host, &Settings)| {
                 let folder = self.output.join(&host.name);
                 files::create_directory(&folder)?;
-                offline::restore(&offline::Restore {
+                let data = offline::restore(&offline::Restore {
                     snapshot: snapshot.to_owned(),
                     data_dir: folder.join("data"),
                     wal_dir: None,
@@ -176,11 +179,13 @@ impl<'a> Layout<'a> {
                 })?;
                 files::write(&folder.join("data").join(offline::RESTORED), "", SECRET)?;
                 // With the state `existing`, a folder that has lost its data cannot begin an empty cluster.
-                admin.write_member(&folder, host, &texts::joining(&restored(text, backup), &initial_cluster))?;
+                let settings = texts::joining(restored(text.clone(), backup)?, &initial_cluster)?;
+                admin.record(|ledger| ledger.merge(&Ledger::of_roles(&data.roles)))?;
+                issue::write_member(&admin, &folder, host, &settings, &self.added_names(host), warn)?;
                 if let Some((old, text)) = self.former(host) {
                     copy_files(old, &folder, &|name| name != "etcd.yaml" && !name.contains(".log"))?;
-                    let [from, to] = [settings::get(&text, "name").unwrap_or_default(), &host.name]
-                        .map(|name| format!("/{name}/etcd.yaml"));
+                    let [from, to] =
+                        [text.get("name").unwrap_or_default(), &host.name].map(|name| format!("/{name}/etcd.yaml"));
                     let unit = folder.join("etcd.default");
                     files::write(&unit, &files::read(&unit)?.replace(&from, &to), SECRET)?;
                 }
@@ -195,7 +200,9 @@ impl<'a> Layout<'a> {
         let (path, urls) = (self.output.join("admin"), self.hosts.iter().map(Host::client_url).collect::<Vec<_>>());
         let Some(old) = self.admin else {
             let common = texts::common(&backup.token, LIFETIME_DEFAULT, backup.archive.as_deref());
-            return Admin::create(path, &restored(&common, backup), &urls);
+            let common = restored(Settings::parse(&path.join("common.yaml"), common)?, backup)?;
+            let admin = Admin::create(path, common.text(), None)?;
+            return issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None).map(|_| admin);
         };
         let previous = fs::read_dir(old.path.join("previous")).into_iter().flatten().flatten();
         let authorities =
@@ -203,10 +210,11 @@ impl<'a> Layout<'a> {
         for directory in authorities.filter(|it| old.path.join(it).is_dir()) {
             copy_files(&old.path.join(&directory), &path.join(&directory), &|_| true)?;
         }
-        files::write(&path.join("common.yaml"), &restored(&old.common()?, backup), PUBLIC)?;
+        files::write(&path.join("common.yaml"), restored(old.common()?, backup)?.text(), PUBLIC)?;
         let admin = Admin::open(&path)?;
-        admin.write_client(&admin.path, ROOT_USER, &urls, None)?;
-        for Folder { path, .. } in self.folders.iter().filter(|it| it.user.is_some() && it.path != old.path) {
+        issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None)?;
+        admin.record(|ledger| self.add_revocations(ledger))?;
+        for Folder { path, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
             let folder = self.output.join(path.file_name().unwrap_or_default());
             if folder.exists() || self.hosts.iter().any(|host| folder.ends_with(&host.name)) {
                 return Err(Error::Argument(format!("{} is the folder of an application; rename it", path.display())));
@@ -220,49 +228,79 @@ impl<'a> Layout<'a> {
         Ok(admin)
     }
 
-    /// The `etcd.yaml` of a member at its new address. The operator's changes to the old one are kept.
-    fn configuration(&self, host: &Host, common: &str) -> String {
-        let new = texts::configuration(host, "", "existing", common);
-        let Some((_, old)) = self.former(host) else { return new };
-        let old = settings::set(&old, "name", Some(&Value::from(&*host.name).to_string()));
-        if client_urls(&old).any(|url| url == host.client_url()) {
-            return old;
+    /// The old folder of the same host.
+    fn own(&self, host: &Host) -> Option<&Folder> {
+        self.folders.iter().find(|folder| !folder.is_client() && folder.holder.name == host.name)
+    }
+
+    /// The old names of a host, without those of its old URLs.
+    fn added_names(&self, host: &Host) -> Names {
+        let Some((old, Folder { names, settings, .. })) = self.admin.zip(self.own(host)) else { return Names::new() };
+        let first = issue::names_in(issue::peer_url(old, &host.name).as_deref().into_iter());
+        names - &settings.as_ref().map_or(first, issue::configured_names)
+    }
+
+    fn add_revocations(&self, ledger: &mut Ledger) {
+        // A member that ran in its folder knows of users that were deleted without the admin folder.
+        let hosts = self.folders.iter().filter(|folder| !folder.is_client());
+        for known in hosts.flat_map(|folder| Ledger::read(&folder.path.join("tls").join(LEDGER_FILE))) {
+            known.revocations().filter(|it| it.kind == HolderKind::Client).for_each(|it| ledger.revoke(it));
         }
-        let address = client_urls(&old)
+        // An old machine could not be revoked later without the new one of its name.
+        let stays = |host: &Host| {
+            let configured = self.own(host).and_then(|it| it.settings.as_ref()).map(|it| peer_urls(it).to_owned());
+            let urls = configured.or_else(|| issue::peer_url(self.admin?, &host.name));
+            urls.is_some_and(|urls| urls.contains(&host.peer_url()))
+        };
+        for old in Vec::from_iter(ledger.valid(HolderKind::Host)) {
+            if !self.hosts.iter().any(|host| host.name == old.name && stays(host)) {
+                ledger.revoke(old);
+            }
+        }
+    }
+
+    /// The `etcd.yaml` of a member at its new address. The operator's changes to the old one are kept.
+    fn configuration(&self, host: &Host, common: &str) -> Result<Settings> {
+        let new = texts::configuration(host, "", "existing", common)?;
+        let Some((_, old)) = self.former(host) else { return Ok(new) };
+        let named = old.clone().set("name", Some(&host.name))?;
+        if client_urls(old).any(|url| url == host.client_url()) {
+            return Ok(named);
+        }
+        let address = client_urls(old)
             .next()
             .and_then(|url| Some(url.strip_prefix("https:")?.rsplit_once(':')?.0))
             .unwrap_or("//?");
         let moved = |url: &str| url.replace(&format!("{address}:"), &format!("//{}:", host.listening().address));
-        let text = settings::set(
-            &old,
-            "listen-metrics-urls",
-            settings::get(&old, "listen-metrics-urls").map(moved).as_deref(),
-        );
-        let names = ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"];
-        names.into_iter().fold(text, |text, name| settings::set(&text, name, settings::get(&new, name)))
+        let text = named.set("listen-metrics-urls", old.get("listen-metrics-urls").map(moved).as_deref())?;
+        texts::URL_SETTINGS.into_iter().try_fold(text, |text, name| text.set(name, new.get(name)))
     }
 }
 
 /// The settings that a restore changes for all members.
-fn restored(text: &str, backup: &Backup<'_>) -> String {
-    let archive = backup.archive.as_deref().map(|location| Value::from(location).to_string());
+fn restored(text: Settings, backup: &Backup<'_>) -> Result<Settings> {
     let changes = [("initial-cluster-token", Some(&*backup.token)), ("data-dir", Some("data"))].into_iter();
-    let changes = changes
+    let mut changes = changes
         .chain(DROPPED.map(|name| (name, None)))
-        .chain(archive.as_deref().map(|it| ("archive-location", Some(it))));
-    let text = changes.fold(text.to_owned(), |text, (name, value)| settings::set(&text, name, value));
+        .chain(backup.archive.as_deref().map(|it| ("archive-location", Some(it))));
+    let text = changes.try_fold(text, |text, (name, value)| text.set(name, value))?;
     // The old archiver may have run elsewhere, or on a recorded retention. Its successor must not keep less, or in plain text.
-    let is_given = |flag: &str| settings::contain(&text, flag);
+    let is_given = |flag: &str| has_archive_arg(&text, flag);
     let missing = backup.archive_args.iter().filter(|it| !it.split('=').next().is_some_and(is_given));
-    let missing = missing.filter(|_| settings::get(&text, "archive-location").is_some());
-    missing.fold(text.clone(), |text, flag| settings::prepend(&text, "archive-args", flag))
+    missing
+        .filter(|_| text.has("archive-location"))
+        .try_fold(text.clone(), |text, flag| text.prepend("archive-args", flag))
+}
+
+fn has_archive_arg(text: &Settings, part: &str) -> bool {
+    text.get("archive-args").is_some_and(|args| args.contains(part))
 }
 
 /// The members as `NAME=HOST:PORT`. The endpoints of `admin` decide, because the folder of a removed member may remain.
 fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
     let host = |url: &String| {
         let text = configurations(folders).map(|(_, text)| text).find(|text| client_urls(text).any(|it| it == url));
-        let name = text.as_deref().and_then(|text| settings::get(text, "name"));
+        let name = text.and_then(|text| text.get("name"));
         name.map(|name| format!("{name}={}", url.trim_start_matches("https://"))).ok_or_else(|| {
             Error::Argument(format!(
                 "no folder beside {} is that of the member at {url}; give all members, such as m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3",
@@ -273,17 +311,16 @@ fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
     endpoints(&admin.path)?.iter().map(host).collect()
 }
 
-fn configurations(folders: &[Folder]) -> impl Iterator<Item = (&Path, String)> {
-    let members = folders.iter().filter(|folder| folder.user.is_none());
-    members.filter_map(|folder| Some((&*folder.path, files::read(&folder.path.join("etcd.yaml")).ok()?)))
+fn configurations(folders: &[Folder]) -> impl Iterator<Item = (&Path, &Settings)> {
+    folders.iter().filter_map(|folder| Some((&*folder.path, folder.settings.as_ref()?)))
 }
 
-fn peer_urls(text: &str) -> &str {
-    settings::get(text, "initial-advertise-peer-urls").unwrap_or_default()
+fn peer_urls(text: &Settings) -> &str {
+    text.get("initial-advertise-peer-urls").unwrap_or_default()
 }
 
-fn client_urls(text: &str) -> impl Iterator<Item = &str> {
-    settings::get(text, "advertise-client-urls").unwrap_or_default().split(',')
+fn client_urls(text: &Settings) -> impl Iterator<Item = &str> {
+    text.get("advertise-client-urls").unwrap_or_default().split(',')
 }
 
 /// Copies the wanted regular files of a directory. A link in an application's folder could point to any secret.

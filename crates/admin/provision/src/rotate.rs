@@ -7,16 +7,27 @@
 //! | [`Step::Finish`] | new | new |
 //!
 //! Neighbouring steps accept each other, so the files of one step can reach hosts and clients in any order.
+//! A company's authority gets no cross-certificate, which its path length may not allow. Clients accept it through the
+//! company's root, but hosts need their files before the clients.
 
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::join_all;
 use proto::etcdserverpb::Member;
-use tls::Issuer;
+use proto::quoratepb::{ClientCertificate, MemberSurvey, SurveyRequest};
+use tls::{Issuer, authority_ids};
 
-use crate::admin::{Admin, SIDES, authority_name, issuer_file};
+use crate::admin::{
+    Admin, LIFETIME_DEFAULT, SIDES, authority_name, issuer_file, pair, read_authority, write_authority,
+};
 use crate::error::{Error, Result, Warn, Warning, troubles};
-use crate::update::{self, Renewed};
+use crate::folders::{self, Folder};
+use crate::running::{self, Running};
+use crate::update::{self, Changes, Renewed};
+use crate::{files, issue};
 
 /// The lines of this metric are 1 for each file of `authority/` that is from the first step.
 const ROTATION_METRIC: &str = "quorate_tls_rotation_in_progress{";
@@ -33,11 +44,13 @@ pub enum Step {
     Finish,
 }
 
-/// Whether [`rotate()`] checks the authorities of the running members.
+/// Whom a step of [`rotate()`] must not cut off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checks {
-    /// It refuses a step that would cut a member off.
+    /// Neither a member nor a client.
     Required,
+    /// No member.
+    MembersOnly,
     /// It takes the step anyway.
     Skipped,
 }
@@ -56,85 +69,185 @@ pub enum Rotation {
 }
 
 /// Takes a step unless it has been taken, and then renews the admin folder and the cluster's folders beside it.
-pub async fn rotate(admin: &Admin, step: Step, checks: Checks, warn: Warn<'_>) -> Result<(Rotation, Renewed)> {
-    let [peer, client] = SIDES.map(|side| admin.issuer(side).map(|issuer| issuer.has_predecessor()));
-    let (has_begun, is_in_progress) = (peer?, client?);
-    let members = match admin.members_if_running().await {
+/// `authority` is the file of a company's new authority for the client port.
+pub async fn rotate(
+    admin: &Admin,
+    step: Step,
+    authority: Option<&Path>,
+    checks: Checks,
+    warn: Warn<'_>,
+) -> Result<(Rotation, Renewed)> {
+    let given = authority.map(read_authority).transpose()?;
+    let (has_begun, is_in_progress) = (is_rotating(admin, "peer")?, is_rotating(admin, "client")?);
+    let current = admin.issuer("client")?.id();
+    if given.as_ref().is_some_and(|it| it.id() != current) && (is_in_progress || step == Step::Finish) {
+        return Err(Error::NotRotated(
+            "--authority is for the first step, after any earlier rotation is finished".to_owned(),
+        ));
+    }
+    let running = match Running::if_reachable(admin).await {
         Err(_) if checks == Checks::Skipped => None,
-        members => members?,
+        running => running?,
     };
+    let mut folders = folders::all(admin, running.as_ref(), warn)?;
+    if let (Some(running), true) = (&running, admin.trusts_shared_keys()?) {
+        folders.extend(folders::for_remaining_members(admin, running, &folders)?);
+    }
     let rotation = match step {
         Step::Begin if is_in_progress => Rotation::InProgress,
-        Step::Begin => begin(admin).map(|()| Rotation::Begun)?,
+        Step::Begin => {
+            let older = running.as_ref().map(Running::older_members).unwrap_or_default();
+            if !older.is_empty() && checks != Checks::Skipped {
+                return Err(Error::OlderMembers(older));
+            }
+            begin(admin, given, &folders, checks).map(|()| Rotation::Begun)?
+        }
         Step::Finish if is_in_progress => {
-            if checks == Checks::Required {
-                check_members(admin, warn).await?;
+            let survey = match checks {
+                Checks::Skipped => running.as_ref().map(|it| it.survey.clone()).unwrap_or_default(),
+                _ => check_members(admin, warn).await?,
+            };
+            match old_clients(admin, &survey)? {
+                users if users.is_empty() => {}
+                users if checks == Checks::Required => return Err(Error::OldClients(users)),
+                users => warn(Warning::ClientsCutOff(users)),
             }
             finish(admin).map(|()| Rotation::Finished)?
         }
         Step::Finish if has_begun => return Err(Error::RotationInterrupted),
         Step::Finish => Rotation::NotInProgress,
     };
-    Ok((rotation, update::renew_folders(admin, update::neighbours(admin, warn)?, members, None)?))
+    Ok((rotation, update::renew_folders(admin, folders, running.as_ref(), &Changes::default(), warn)?))
 }
 
-fn begin(admin: &Admin) -> Result<()> {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let previous = admin.path.join(format!("previous/{}", now.as_millis()));
-    admin.copy_authorities(&previous)?;
+fn is_rotating(admin: &Admin, side: &str) -> Result<bool> {
+    Ok(admin.issuer(side)?.has_predecessor() || !admin.retiring(side)?.is_empty())
+}
+
+fn begin(admin: &Admin, mut given: Option<Issuer>, folders: &[Folder], checks: Checks) -> Result<()> {
+    let mut successors = Vec::new();
     for side in SIDES {
-        let old = admin.issuer(side)?;
-        if !old.has_predecessor() {
-            let new = Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), Some(&old))?;
-            admin.set_authority(side, &new, &new.added_to(admin.trusted(side)?.as_bytes()))?;
+        if !is_rotating(admin, side)? {
+            successors.push((side, successor(admin, side, given.take_if(|_| side == "client"), folders, checks)?));
         }
     }
-    Ok(())
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    admin.copy_authorities(&admin.path.join(format!("previous/{}", now.as_millis())))?;
+    let write = |(side, new): &(&str, Issuer)| {
+        write_authority(&admin.path, side, new, &new.added_to(admin.trusted(side)?.as_bytes()))
+    };
+    successors.iter().try_for_each(write)
+}
+
+/// The next authority, if both steps can be taken with it.
+fn successor(admin: &Admin, side: &str, given: Option<Issuer>, folders: &[Folder], checks: Checks) -> Result<Issuer> {
+    let old = admin.issuer(side)?;
+    let new = match given {
+        Some(new) => new,
+        None if side == "client" && !old.is_generated() && checks != Checks::Skipped => {
+            let reason =
+                "the cluster has your own authority. Give its successor with --authority, or let --force generate one";
+            return Err(Error::NotRotated(reason.to_owned()));
+        }
+        None => Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), Some(&old))?,
+    };
+    if admin.previous(side).iter().chain([&old]).any(|it| it.is_trusted(new.added_to(b"").as_bytes())) {
+        let reason = "old certificates would be valid for the new authority. It needs a new key, and must not be above an old one";
+        return Err(Error::NotRotated(reason.to_owned()));
+    }
+    let trusted = if side == "client" { admin.trusted_by_clients()? } else { admin.trusted(side)? };
+    for Folder { holder, names, .. } in folders.iter().filter(|folder| !folder.is_client()) {
+        let issuer = issue::host_issuer(admin, &new, side, holder, names, LIFETIME_DEFAULT);
+        let issuer = issuer.map_err(|error| Error::NotRotated(error.to_string()))?;
+        if let (Err(error), false) = (issuer.check_trusted(&trusted), checks == Checks::Skipped) {
+            return Err(Error::NotRotated(format!(
+                "{side}s would not trust the new authority ({error}). Add its root to their trusted authorities, and \
+                 then use --force"
+            )));
+        }
+    }
+    Ok(new)
 }
 
 fn finish(admin: &Admin) -> Result<()> {
     SIDES.into_iter().try_for_each(|side| {
-        let mut issuer = admin.issuer(side)?;
-        let trusted = issuer.retire_predecessor(admin.trusted(side)?.as_bytes());
-        admin.set_authority(side, &issuer, &trusted)
+        let (issuer, trusted) = finished(admin, side)?;
+        write_authority(&admin.path, side, &issuer, &trusted)
     })
 }
 
-/// Checks that every member has the files of the first step. One without them would be cut off.
-async fn check_members(admin: &Admin, warn: Warn<'_>) -> Result<()> {
-    let (_, members) = admin.connect().await?;
+/// The issuer and the trusted authorities after the last step.
+fn finished(admin: &Admin, side: &str) -> Result<(Issuer, String)> {
+    let mut issuer = admin.issuer(side)?;
+    let trusted = issuer.retire(&admin.retiring(side)?, admin.trusted(side)?.as_bytes());
+    Ok((issuer, trusted))
+}
+
+/// The users that still use a certificate which the last step ends. That step renews the operator's own.
+fn old_clients(admin: &Admin, survey: &[MemberSurvey]) -> Result<Vec<String>> {
+    let [before, after] =
+        [admin.trusted("client")?, finished(admin, "client")?.1].map(|it| authority_ids(it.as_bytes()));
+    let own = pair(&admin.path).read().map(|(_, info)| info.serial).unwrap_or_default();
+    let is_ended = |it: &&ClientCertificate| {
+        before.contains(&it.anchor) && !after.contains(&it.anchor) && !after.contains(&it.issuer) && it.serial != own
+    };
+    let name = |it: &ClientCertificate| {
+        let user = if it.user.is_empty() { &it.serial } else { &it.user };
+        format!("{} ({} connection)", user.escape_debug(), if it.is_open { "an open" } else { "its latest" })
+    };
+    Ok(Vec::from_iter(
+        inspect::used_certificates(survey).into_iter().filter(is_ended).map(name).collect::<BTreeSet<_>>(),
+    ))
+}
+
+/// Checks that every member has the files of the first step. One without them would be cut off. Returns what each
+/// has told about itself.
+async fn check_members(admin: &Admin, warn: Warn<'_>) -> Result<Vec<MemberSurvey>> {
+    let Running { members, .. } = Running::connect(admin).await?;
     let (started, new): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|it| !it.client_urls.is_empty());
     for url in new.iter().flat_map(|member| &member.peer_urls) {
         warn(Warning::NotStarted(url.clone()));
     }
-    let checked = join_all(started.into_iter().map(|member| problem(admin, member))).await;
-    let problems: Vec<String> = checked.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
+    let (authority, trusted) = (admin.issuer("client")?, admin.path.join("new-ca.pem"));
+    files::write(&trusted, &authority.added_to(b""), files::PUBLIC)?;
+    let checked = join_all(started.into_iter().map(|member| check_member(admin, member, &authority, &trusted))).await;
+    fs::remove_file(&trusted).map_err(files::failed("remove", &trusted))?;
+    let problems: Vec<String> = checked.iter().filter_map(|it| it.as_ref().err().cloned()).collect();
     if problems.is_empty() {
-        return Ok(());
+        Ok(checked.into_iter().flatten().flatten().collect())
+    } else {
+        Err(Error::AuthorityMissing(problems))
     }
-    Err(Error::AuthorityMissing { members: problems, authority: admin.path.join("authority") })
 }
 
-async fn problem(admin: &Admin, member: &Member) -> Result<Option<String>> {
-    // The issuer's file has no certificate of the old authority.
-    let client = admin.client(member.client_urls.clone(), issuer_file(&admin.path, "client"))?;
-    let has_all_files = async || {
+/// The file `trusted` has only the new `authority`. An error has the member's name and the reason.
+async fn check_member(
+    admin: &Admin,
+    member: &Member,
+    authority: &Issuer,
+    trusted: &Path,
+) -> std::result::Result<Vec<MemberSurvey>, String> {
+    let problem = |reason: &dyn std::fmt::Display| format!("{} ({reason})", member.name);
+    let client =
+        running::client(admin, update::client_urls(member), trusted.to_owned()).map_err(|error| problem(&error))?;
+    // Without a cross-certificate, the metric does not know the generations of an authority.
+    let is_new = |line: &str| line.ends_with(" 1") || (!authority.has_predecessor() && line.contains("/client-"));
+    let (peer_is_new, mut reason) = (admin.issuer("peer").is_ok_and(|it| it.has_predecessor()), String::new());
+    for _ in 0..CHECKS_MAX {
         // Unlike a page, a call is repeated until the member has issued its certificate.
-        client.status().await?;
+        let surveyed = running::survey(&client, SurveyRequest { local: true, ..SurveyRequest::default() }).await;
+        let survey = surveyed
+            .map_err(|error| troubles(&error).first().map_or_else(|| problem(&error), |it| problem(&it.reason)))?;
+        let lacks_trust =
+            survey.iter().filter_map(inspect::identities_of).any(|it| !it.client_authorities.contains(&authority.id()));
         let is_complete =
-            |page: String| page.lines().filter(|it| it.starts_with(ROTATION_METRIC)).all(|it| it.ends_with(" 1"));
-        for _ in 1..CHECKS_MAX {
-            if client.metrics().await.is_ok_and(is_complete) {
-                return Ok(true);
-            }
-            tokio::time::sleep(CHECK_PAUSE).await;
-        }
-        client.metrics().await.map(is_complete)
-    };
-    let reason = match has_all_files().await {
-        Ok(true) => return Ok(None),
-        Ok(false) => "only some of its files are new".to_owned(),
-        Err(error) => troubles(&error).first().map_or_else(|| error.to_string(), |trouble| trouble.reason.clone()),
-    };
-    Ok(Some(format!("{} ({reason})", member.name)))
+            |page: &str| !peer_is_new || page.lines().filter(|it| it.starts_with(ROTATION_METRIC)).all(is_new);
+        reason = match client.metrics().await {
+            Ok(page) if is_complete(&page) && !lacks_trust => return Ok(survey),
+            Ok(_) => "only some of its files are new".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        tokio::time::sleep(CHECK_PAUSE).await;
+    }
+    Err(problem(&reason))
 }

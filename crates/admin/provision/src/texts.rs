@@ -1,16 +1,21 @@
 //! The configuration files and scripts in the folders.
 
+use std::path::Path;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
 use serde_json::Value;
 use syntax::hex;
 
+use crate::error::{Error, Result};
 use crate::host::Host;
-use crate::settings;
+use crate::settings::Settings;
 
 /// The package's unit can write only here.
 pub const STATE_DIRECTORY: &str = "/var/lib/etcd";
+/// The settings that follow from the address of a host.
+pub const URL_SETTINGS: [&str; 4] =
+    ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"];
 
 /// The part of `etcd.yaml` that is the same for all members.
 pub fn common(token: &str, lifetime: Duration, archive: Option<&str>) -> String {
@@ -69,9 +74,9 @@ auto-promote-learners: true
 }
 
 /// `etcd.yaml`. `state` is `new` or `existing`.
-pub fn configuration(host: &Host, initial_cluster: &str, state: &str, common: &str) -> String {
+pub fn configuration(host: &Host, initial_cluster: &str, state: &str, common: &str) -> Result<Settings> {
     let (name, listening) = (Value::from(host.name.as_str()), host.listening());
-    format!(
+    let text = format!(
         "\
 # Start this member with: etcd --config-file etcd.yaml
 name: {name}
@@ -92,7 +97,12 @@ initial-cluster-state: {state}
         listening.peer_url(),
         host.peer_url(),
         Value::from(initial_cluster),
-    )
+    );
+    let unusable = || Error::Argument("admin/common.yaml must have one unindented setting on each line".to_owned());
+    Settings::parse(Path::new("etcd.yaml"), text)
+        .ok()
+        .filter(|it| it.has("peer-transport-security"))
+        .ok_or_else(unusable)
 }
 
 /// `etcd.default`
@@ -130,23 +140,22 @@ pub fn initial_cluster(members: &[Member]) -> String {
     entries.join(",")
 }
 
-/// The `configuration` for a member that joins this cluster. All other lines stay as they are.
-pub fn joining(configuration: &str, initial_cluster: &str) -> String {
-    let listed = settings::set(configuration, "initial-cluster", Some(&Value::from(initial_cluster).to_string()));
-    settings::set(&listed, "initial-cluster-state", Some("existing"))
+/// The `settings` for a member that joins this cluster.
+pub fn joining(settings: Settings, initial_cluster: &str) -> Result<Settings> {
+    settings.set("initial-cluster", Some(initial_cluster))?.set("initial-cluster-state", Some("existing"))
 }
 
 /// Who uses a folder with a client certificate.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Holder {
+pub enum User {
     Operator,
     Application,
 }
 
 /// `env`. It finds its own folder by searching for `id`, so that the folder can be moved.
-pub fn env(user: &str, id: u64, holder: Holder) -> String {
+pub fn env(user: &str, id: u64, kind: User) -> String {
     let marker = format!("folder-{id:016x}");
-    let admin = if holder == Holder::Operator { "\n    export ETCDUTL_ADMIN=\"$etcd_folder\"" } else { "" };
+    let admin = if kind == User::Operator { "\n    export ETCDUTL_ADMIN=\"$etcd_folder\"" } else { "" };
     format!(
         r#"# Sets up etcdctl for the user {user}. Load it into a shell with: . ./env
 

@@ -4,6 +4,7 @@ use crate::buffered::BufferedSocket;
 use crate::error::{HandshakeError, explain};
 use crate::identity::{self, Expiry, Identity, Pair};
 use crate::protocol::Protocol;
+use crate::register::{Register, Remote};
 use crate::setup_error::SetupError;
 use crate::stream::Stream;
 use crate::trust::{Trust, Trusted, Verifier};
@@ -39,6 +40,7 @@ pub struct Client {
     server_name: Option<String>,
     protocol: Protocol,
     alpn: Vec<Vec<u8>>,
+    register: Option<(Arc<Register>, Remote)>,
 }
 
 impl std::fmt::Debug for Client {
@@ -60,7 +62,13 @@ impl Client {
             server_name: settings.server_name,
             protocol: settings.protocol,
             alpn: settings.alpn_protocols.iter().map(|name| name.as_bytes().to_vec()).collect(),
+            register: None,
         })
+    }
+
+    /// Lets a member's register check and record the other side of each connection.
+    pub fn with_register(self, register: Arc<Register>) -> Client {
+        Client { register: Some((register, Remote::Peer)), ..self }
     }
 
     /// The common name of the client certificate, if it has one.
@@ -89,13 +97,13 @@ impl Client {
             Err(_) => (ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into()), false),
         };
         let name = self.server_name.clone().or_else(|| (!is_named).then(|| bare.to_owned()));
-        let verifier = Verifier::new(self.protocol.provider.clone(), self.servers.clone(), name);
+        let verifier = Verifier::new(self.protocol.provider.clone(), self.servers.clone(), name, self.register.clone());
         let config = self.config(verifier.clone()).map_err(|error| failed(std::io::Error::other(error)))?;
         let connecting =
             tokio_rustls::TlsConnector::from(Arc::new(config)).connect(server, BufferedSocket::new(socket));
         match timeout(time_limit, connecting).await {
             Err(_) => Err(HandshakeError::TimedOut(time_limit)),
-            Ok(Ok(stream)) => Ok(Stream::encrypted(stream.into())),
+            Ok(Ok(stream)) => Ok(Stream::encrypted(stream.into(), verifier.admit())),
             Ok(Err(error)) => Err(match verifier.refusal() {
                 Some(refusal) => HandshakeError::Refused(refusal),
                 None => HandshakeError::Failed(explain_close(explain(error))),

@@ -4,17 +4,24 @@
 //! rotation the link is a cross-certificate from the previous authority. Each issued certificate is followed by the
 //! links, so it is accepted by those who trust either authority.
 
+mod hosts;
+mod parameters;
+mod rotation;
+
+pub use hosts::{LOOPBACK, host_name, is_below};
+pub(crate) use parameters::{authority_parameters, leaf_parameters};
+pub use rotation::authority_ids;
+
 use crate::files::{self, PEM_BYTES_MAX};
+use crate::holder::{Holder, HolderKind, parsed};
 use crate::identity::{Pair, certified, private_key};
 use crate::pem;
 use crate::replace::{directory, write_pair};
-use crate::self_signed::alternative_names;
 use crate::setup_error::SetupError;
-use crate::verify::{self, CertificateInfo, Roots, Usage};
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, ExtendedKeyUsagePurpose, IsCa,
-    KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData,
-};
+use crate::verify::{self, CertificateInfo, Refusal, Roots, Usage};
+use aws_lc_rs::digest::{SHA256, digest};
+use parameters::{SKEW, signer_parameters};
+use rcgen::{DnType, ExtendedKeyUsagePurpose, KeyPair, PublicKeyData};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::collections::BTreeSet;
 use std::fs::DirBuilder;
@@ -23,12 +30,8 @@ use std::ops::RangeInclusive;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
-use x509_parser::certificate::X509Certificate;
-use x509_parser::der_parser::asn1_rs::Tag;
-use x509_parser::extensions::ParsedExtension;
 
-/// The tolerated clock skew. Certificates are valid from this long before they are issued.
-const SKEW: Duration = Duration::from_secs(60 * 60);
+const ID_BYTES: usize = 16;
 /// This much of its public key ends the name of a generated authority.
 const SUFFIX_BYTES: usize = 4;
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(3653 * 24 * 60 * 60);
@@ -45,9 +48,11 @@ pub struct Issuer {
 }
 
 /// What a certificate is issued for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
-    /// The common name.
+    /// The holder, if the certificate names one.
+    pub holder: Option<Holder>,
+    /// The common name. An empty one is omitted.
     pub name: String,
     /// The names and addresses of a server. Without any, the certificate is only for a client.
     pub hosts: Vec<String>,
@@ -60,8 +65,8 @@ pub struct Subject {
 pub struct Issued {
     /// Whether it has just been written.
     pub is_new: bool,
-    /// When it must be renewed.
-    pub renewal_due: SystemTime,
+    /// When it must be renewed. `None` if its issuer cannot do that.
+    pub renewal_due: Option<SystemTime>,
     /// When it expires.
     pub not_after: SystemTime,
 }
@@ -79,14 +84,14 @@ impl Issuer {
     /// If no key can be generated.
     pub fn generate(path: &Path, name: &str, predecessor: Option<&Issuer>) -> Result<Issuer, SetupError> {
         let key = KeyPair::generate().map_err(SetupError::generate)?;
-        // Verifiers select an authority by its name, so each needs its own.
-        let suffix: String =
-            key.der_bytes().iter().rev().take(SUFFIX_BYTES).map(|byte| format!("{byte:02x}")).collect();
-        let mut parameters = authority_parameters(&format!("{name} {suffix}"), SystemTime::now(), AUTHORITY_LIFETIME);
+        let mut parameters = authority_parameters(&suffixed(name, &key), SystemTime::now(), AUTHORITY_LIFETIME);
+        // See `is_shared`.
+        parameters.distinguished_name.push(DnType::OrganizationName, "quorate");
         let mut chain = vec![parameters.self_signed(&key).map_err(SetupError::generate)?.der().clone()];
         if let Some(predecessor) = predecessor {
             parameters.use_authority_key_identifier_extension = true;
             chain.push(parameters.signed_by(&key, &predecessor.signer).map_err(SetupError::generate)?.der().clone());
+            chain.extend(predecessor.links());
         }
         Ok(Issuer { path: path.to_owned(), chain, signer: rcgen::Issuer::new(parameters, key) })
     }
@@ -108,7 +113,8 @@ impl Issuer {
         let chain = certified(&Pair { certificate: path.to_owned(), key: path.to_owned() }, text, text)?.cert;
         let key = KeyPair::try_from(&private_key(text).map_err(|reason| invalid(&reason))?);
         let key = key.map_err(|error| invalid(&format!("the key cannot sign certificates: {error}")))?;
-        let own = parsed(&chain[0]).filter(|own| own.is_ca());
+        let is_for_host = Holder::of(&chain[0]).is_some_and(|holder| holder.kind == HolderKind::Host);
+        let own = parsed(&chain[0]).filter(|own| own.is_ca() || is_for_host);
         let own = own.ok_or_else(|| invalid(&"its first certificate is not that of an authority (CA:TRUE)"))?;
         let parameters =
             signer_parameters(&own).ok_or_else(|| invalid(&"the encoding of its name is not supported"))?;
@@ -120,58 +126,67 @@ impl Issuer {
         encode(&self.chain) + &self.signer.key().serialize_pem()
     }
 
-    /// Whether another authority has cross-signed it.
-    pub fn has_predecessor(&self) -> bool {
-        // An intermediate authority is followed by its own issuers, which have other names.
-        let mut subjects = self.chain.iter().filter_map(parsed).map(|one| one.subject().as_raw().to_vec());
-        subjects.next().is_some_and(|own| subjects.any(|other| other == own))
+    /// A digest of its public key, in hexadecimal.
+    pub fn id(&self) -> String {
+        key_id(&self.chain[0])
     }
 
-    /// The content of a file of trusted authorities with this one added.
-    pub fn added_to(&self, trusted: &[u8]) -> String {
-        encode(certificates(trusted).iter().filter(|other| **other != self.chain[0]).chain(&self.chain[..1]))
+    /// Whether its authority is from [`Issuer::generate`].
+    pub fn is_generated(&self) -> bool {
+        generated_name(self.authority()).is_some()
     }
 
-    /// Whether both are the same authority, whatever their links.
-    pub fn is_same(&self, other: &Issuer) -> bool {
-        self.chain[0] == other.chain[0]
+    /// Whether its authority is from the first `etcdutl cluster`, which gave the key to all hosts.
+    pub fn is_shared(&self) -> bool {
+        self.is_generated() && parsed(self.authority()).is_some_and(|it| it.subject().iter_organization().count() == 0)
     }
 
-    /// Whether a file of trusted authorities has both this one and another generation of it.
-    pub fn is_trusted_with_predecessor(&self, trusted: &[u8]) -> bool {
-        let trusted = certificates(trusted);
-        trusted.contains(&self.chain[0]) && trusted.iter().any(|other| self.is_other_generation(other))
+    /// Whether its chain has a self-signed certificate. OpenSSL trusts no other.
+    pub fn has_root(&self) -> bool {
+        self.chain.iter().any(is_root)
     }
 
-    /// Drops the cross-certificate. Returns the content of `trusted` without other generations of this authority.
-    pub fn retire_predecessor(&mut self, trusted: &[u8]) -> String {
-        self.chain.truncate(1);
-        self.added_to(encode(certificates(trusted).iter().filter(|other| !self.is_other_generation(other))).as_bytes())
+    /// That certificate, or else the last one.
+    pub fn root_pem(&self) -> String {
+        encode(self.chain.iter().find(|it| is_root(it)).or(self.chain.last()))
     }
 
-    /// Whether [`Issuer::generate`] has made both with the same name.
-    fn is_other_generation(&self, other: &CertificateDer<'_>) -> bool {
-        let name = |certificate| {
-            let name = CertificateInfo::of(certificate).ok()?.common_name;
-            let (name, suffix) = name.rsplit_once(' ')?;
-            (suffix.len() == 2 * SUFFIX_BYTES && u64::from_str_radix(suffix, 16).is_ok()).then(|| name.to_owned())
-        };
-        *other != self.chain[0] && name(other).is_some_and(|other| Some(other) == name(&self.chain[0]))
+    /// When it or an authority above it expires.
+    pub fn not_after(&self) -> SystemTime {
+        let count = self.chain.iter().position(is_root).map_or(self.chain.len(), |root| root + 1);
+        time(
+            self.chain[..count]
+                .iter()
+                .filter_map(parsed)
+                .map(|it| it.validity.not_after.timestamp())
+                .min()
+                .unwrap_or(0),
+        )
     }
 
-    /// The common name in `pair`, if this authority has issued it. It may have expired.
-    pub fn issued_to(&self, pair: &Pair) -> Option<String> {
+    /// The application that holds `pair`, if this authority has issued it. It may have expired.
+    pub fn issued_to(&self, pair: &Pair) -> Option<Holder> {
         let (chain, info) = pair.read().ok()?;
-        let issued_at = SystemTime::UNIX_EPOCH + Duration::from_secs(info.not_before.try_into().ok()?) + SKEW;
-        self.verify(&chain[0], issued_at).ok().map(|()| info.common_name)
+        self.verify(&chain[0], Usage::Client, issued_at(&chain[0])).ok()?;
+        let holder = Holder::of(&chain[0]).or_else(|| Holder::new(HolderKind::Client, &info.common_name, 0));
+        holder.filter(|holder| holder.kind == HolderKind::Client)
+    }
+
+    /// Whether `other` is this authority, or the issuer that it has signed for a host. It may have expired.
+    pub fn covers(&self, other: &Issuer) -> bool {
+        let own = &other.chain[0];
+        *own == self.chain[0] || (other.host().is_some() && self.verify(own, Usage::Server, issued_at(own)).is_ok())
     }
 
     /// Issues a new key and certificate, unless `pair` is from this authority, fits the subject, and has more than half
-    /// of its lifetime left.
+    /// of its lifetime left. A [finished](Issuer::is_finished) certificate is installed instead.
     ///
     /// # Errors
     /// As [`Issuer::issue`].
     pub fn renew(&self, pair: &Pair, subject: &Subject, now: SystemTime) -> Result<Issued, SetupError> {
+        if self.is_finished() {
+            return self.install(pair, now);
+        }
         self.current(pair, subject, now).map_or_else(|| self.issue(pair, subject, now), Ok)
     }
 
@@ -180,48 +195,95 @@ impl Issuer {
     /// # Errors
     /// If the authority has expired or may not issue the certificate, or the files cannot be written.
     pub fn issue(&self, pair: &Pair, subject: &Subject, now: SystemTime) -> Result<Issued, SetupError> {
+        let (leaf, key, not_after) = self.sign(subject, now)?;
+        self.verify(&leaf, subject.usage(), now).map_err(|refusal| self.unable(&refusal))?;
+        pair.write(&encode([&leaf].into_iter().chain(&self.links())), &key)?;
+        Ok(Issued { is_new: true, ..self.issued(not_after, subject) })
+    }
+
+    /// Checks that it and the authorities above it may now issue certificates for servers and for clients.
+    ///
+    /// # Errors
+    /// With the reason, if they may not.
+    pub fn check(&self) -> Result<(), SetupError> {
+        let (now, key) = (SystemTime::now(), KeyPair::generate().map_err(SetupError::generate)?);
+        let leaf = leaf_parameters("a client", &[], now, SKEW)?.signed_by(&key, &self.signer);
+        let leaf = leaf.map_err(SetupError::generate)?;
+        let check = |usage| self.verify_with(&self.root_pem(), leaf.der(), usage, now);
+        check(Usage::Client).and_then(|()| check(Usage::Server)).map_err(|refusal| self.unable(&refusal))
+    }
+
+    /// Returns the certificate, its key and its end.
+    fn sign(&self, subject: &Subject, now: SystemTime) -> Result<(CertificateDer<'static>, KeyPair, i64), SetupError> {
         let mut parameters = leaf_parameters(&subject.name, &subject.hosts, now, subject.lifetime)?;
+        subject.holder.iter().for_each(|holder| holder.add_to(&mut parameters.distinguished_name));
+        if subject.name.is_empty() {
+            parameters.distinguished_name.remove(DnType::CommonName);
+        }
         // Members are also clients of each other, and etcd's gateway is a client of its own member.
+        let excludes_clients = self.host().is_some()
+            && parsed(&self.chain[0])
+                .is_some_and(|it| matches!(it.extended_key_usage(), Ok(Some(it)) if !it.value.client_auth));
         let server = (!subject.hosts.is_empty()).then_some(ExtendedKeyUsagePurpose::ServerAuth);
-        parameters.extended_key_usages = server.into_iter().chain([ExtendedKeyUsagePurpose::ClientAuth]).collect();
+        let client = (!excludes_clients).then_some(ExtendedKeyUsagePurpose::ClientAuth);
+        parameters.extended_key_usages = server.into_iter().chain(client).collect();
         let key = KeyPair::generate().map_err(SetupError::generate)?;
         let leaf = parameters.signed_by(&key, &self.signer).map_err(SetupError::generate)?;
-        let refused =
-            |reason| SetupError::invalid(&self.path, format!("it cannot issue a valid certificate: {reason}"));
-        self.verify(leaf.der(), now).map_err(refused)?;
-        for directory in [&pair.certificate, &pair.key].map(|path| directory(path)) {
-            let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
-            created.map_err(|error| SetupError::io("create", directory, error))?;
-        }
-        write_pair(pair, &(leaf.pem() + &encode(self.links())), &key)?;
-        Ok(Issued { is_new: true, ..issued(parameters.not_after.unix_timestamp(), subject) })
+        Ok((leaf.der().clone(), key, parameters.not_after.unix_timestamp()))
     }
 
     fn current(&self, pair: &Pair, subject: &Subject, now: SystemTime) -> Option<Issued> {
         let (chain, info) = pair.read().ok()?;
         let canonical = |host: &String| host.parse::<IpAddr>().map_or_else(|_| host.clone(), |ip| ip.to_string());
         let hosts: BTreeSet<String> = info.ip_addresses.iter().map(IpAddr::to_string).chain(info.dns_names).collect();
-        let found = issued(info.not_after, subject);
+        let found = self.issued(info.not_after, subject);
         let is_current = info.common_name == subject.name
             && hosts == subject.hosts.iter().map(canonical).collect()
-            && now < found.renewal_due
+            && Some(now) < found.renewal_due
             // The lifetime has been shortened, or the clock was wrong.
-            && found.not_after <= now + subject.lifetime + SKEW
-            && chain[1..] == *self.links()
-            && self.verify(&chain[0], now).is_ok();
+            && time(info.not_after) <= now + subject.lifetime + SKEW
+            && chain[1..] == self.links()
+            && self.verify(&chain[0], subject.usage(), now).is_ok();
         is_current.then_some(found)
     }
 
-    /// What follows an issued certificate: all but a self-signed root.
-    fn links(&self) -> &[CertificateDer<'static>] {
-        let is_root = parsed(&self.chain[0]).is_some_and(|own| own.subject().as_raw() == own.issuer().as_raw());
-        &self.chain[usize::from(is_root)..]
+    fn issued(&self, not_after: i64, subject: &Subject) -> Issued {
+        let renewal_due = Some(time(not_after) - subject.lifetime / 2);
+        Issued { is_new: false, renewal_due, not_after: time(not_after).min(self.not_after()) }
     }
 
-    fn verify(&self, leaf: &CertificateDer<'_>, now: SystemTime) -> Result<(), String> {
-        let roots = Roots::of(&self.chain[0]).map_err(|error| error.to_string())?;
-        let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
-        verify::chain(leaf, &[], &roots, Usage::Client, now).map_err(|refusal| refusal.to_string())
+    /// Its own certificate, or for a host's issuer that of the operator's authority.
+    fn authority(&self) -> &CertificateDer<'static> {
+        self.host().and(self.chain.get(1)).unwrap_or(&self.chain[0])
+    }
+
+    /// What follows an issued certificate: all but a self-signed root.
+    fn links(&self) -> Vec<CertificateDer<'static>> {
+        self.chain.iter().filter(|it| !is_root(it)).cloned().collect()
+    }
+
+    fn verify(&self, leaf: &CertificateDer<'_>, usage: Usage, now: SystemTime) -> Result<(), Refusal> {
+        verify::chain(leaf, &[], &Roots::of(&self.chain[0])?, usage, unix_time(now))
+    }
+
+    fn verify_with(
+        &self,
+        trusted: &str,
+        leaf: &CertificateDer<'_>,
+        usage: Usage,
+        now: SystemTime,
+    ) -> Result<(), Refusal> {
+        verify::chain(leaf, &self.links(), &Roots::from_pem(trusted.as_bytes())?, usage, unix_time(now))
+    }
+
+    fn unable(&self, refusal: &Refusal) -> SetupError {
+        SetupError::invalid(&self.path, format!("it cannot issue a valid certificate: {refusal}"))
+    }
+}
+
+impl Subject {
+    fn usage(&self) -> Usage {
+        if self.hosts.is_empty() { Usage::Client } else { Usage::Server }
     }
 }
 
@@ -243,15 +305,51 @@ impl Pair {
         // One second comes from rounding.
         Duration::from_secs((info.not_after - info.not_before - 1).try_into().ok()?).checked_sub(SKEW)
     }
+
+    fn write(&self, chain: &str, key: &KeyPair) -> Result<(), SetupError> {
+        for directory in [&self.certificate, &self.key].map(|path| directory(path)) {
+            let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
+            created.map_err(|error| SetupError::io("create", directory, error))?;
+        }
+        write_pair(self, chain, key)
+    }
 }
 
-fn issued(not_after: i64, subject: &Subject) -> Issued {
-    let not_after = SystemTime::UNIX_EPOCH + Duration::from_secs(not_after.try_into().unwrap_or(0));
-    Issued { is_new: false, renewal_due: not_after - subject.lifetime / 2, not_after }
+fn time(seconds: i64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(seconds.try_into().unwrap_or(0))
 }
 
-fn parsed<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
-    x509_parser::parse_x509_certificate(certificate).ok().map(|(_, certificate)| certificate)
+fn unix_time(time: SystemTime) -> UnixTime {
+    UnixTime::since_unix_epoch(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())
+}
+
+fn issued_at(certificate: &CertificateDer<'_>) -> SystemTime {
+    time(parsed(certificate).map_or(0, |it| it.validity.not_before.timestamp())) + SKEW
+}
+
+fn is_root(certificate: &CertificateDer<'_>) -> bool {
+    parsed(certificate).is_some_and(|it| it.subject().as_raw() == it.issuer().as_raw())
+}
+
+fn hex<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> String {
+    bytes.into_iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// See [`Issuer::id`].
+pub(crate) fn key_id(certificate: &CertificateDer<'_>) -> String {
+    hex(&digest(&SHA256, parsed(certificate).map_or(&[], |it| it.subject_pki.raw)).as_ref()[..ID_BYTES])
+}
+
+/// Verifiers select an authority by its name, so each needs its own.
+fn suffixed(name: &str, key: &KeyPair) -> String {
+    format!("{name} {}", hex(key.der_bytes().iter().rev().take(SUFFIX_BYTES)))
+}
+
+/// The name that was given to [`Issuer::generate`], if that has made the certificate.
+pub(crate) fn generated_name(certificate: &CertificateDer<'_>) -> Option<String> {
+    let CertificateInfo { common_name, public_key, .. } = CertificateInfo::of(certificate).ok()?;
+    let (name, suffix) = common_name.rsplit_once(' ')?;
+    (suffix == hex(public_key.iter().rev().take(SUFFIX_BYTES))).then(|| name.to_owned())
 }
 
 fn certificates(text: &[u8]) -> Vec<CertificateDer<'static>> {
@@ -260,59 +358,6 @@ fn certificates(text: &[u8]) -> Vec<CertificateDer<'static>> {
 
 fn encode<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'static>>) -> String {
     certificates.into_iter().map(|certificate| pem::encode(certificate)).collect()
-}
-
-/// The name and the key identifier, which issued certificates must repeat exactly.
-fn signer_parameters(authority: &X509Certificate<'_>) -> Option<CertificateParams> {
-    let mut parameters = CertificateParams::default();
-    parameters.distinguished_name = DistinguishedName::new();
-    for attribute in authority.subject().iter_attributes() {
-        let text = attribute.as_str().ok()?;
-        let value = match attribute.attr_value().tag() {
-            Tag::PrintableString => DnValue::PrintableString(text.try_into().ok()?),
-            Tag::Ia5String => DnValue::Ia5String(text.try_into().ok()?),
-            _ => DnValue::Utf8String(text.to_owned()),
-        };
-        let oid: Vec<u64> = attribute.attr_type().iter()?.collect();
-        parameters.distinguished_name.push(DnType::from_oid(&oid), value);
-    }
-    for extension in authority.extensions() {
-        if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
-            parameters.key_identifier_method = KeyIdMethod::PreSpecified(id.0.to_vec());
-        }
-    }
-    Some(parameters)
-}
-
-pub(crate) fn authority_parameters(name: &str, now: SystemTime, lifetime: Duration) -> CertificateParams {
-    let mut parameters = parameters(name, now, lifetime);
-    parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    parameters
-}
-
-pub(crate) fn leaf_parameters(
-    name: &str,
-    hosts: &[String],
-    now: SystemTime,
-    lifetime: Duration,
-) -> Result<CertificateParams, SetupError> {
-    let mut parameters = parameters(name, now, lifetime);
-    parameters.subject_alt_names = alternative_names(hosts)?;
-    // RFC 5280, section 4.2.1.1, requires it, and Python 3.13 enforces that.
-    parameters.use_authority_key_identifier_extension = true;
-    parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    Ok(parameters)
-}
-
-fn parameters(name: &str, now: SystemTime, lifetime: Duration) -> CertificateParams {
-    let mut parameters = CertificateParams::default();
-    parameters.distinguished_name = DistinguishedName::new();
-    parameters.distinguished_name.push(DnType::CommonName, name);
-    parameters.not_before = (now - SKEW).into();
-    // Certificates have whole seconds. Rounding down would take half of a very short life.
-    parameters.not_after = (now + lifetime + Duration::from_nanos(999_999_999)).into();
-    parameters
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use crate::buffered::BufferedSocket;
 use crate::error::{HandshakeError, Rejected, explain};
 use crate::identity::{self, Expiry, Identity, Pair};
 use crate::protocol::Protocol;
+use crate::register::{Register, Remote};
 use crate::setup_error::SetupError;
 use crate::stream::{Stream, lingering_close};
 use crate::trust::{Trust, Trusted, Verifier};
@@ -35,6 +36,7 @@ pub struct Server {
     clients: Option<Arc<Trusted>>,
     protocol: Protocol,
     alpn: Vec<Vec<u8>>,
+    register: Option<(Arc<Register>, Remote)>,
 }
 
 impl std::fmt::Debug for Server {
@@ -55,7 +57,13 @@ impl Server {
             clients: settings.clients.as_ref().map(Trusted::read).transpose()?.map(Arc::new),
             protocol: settings.protocol,
             alpn: settings.alpn_protocols.iter().map(|name| name.as_bytes().to_vec()).collect(),
+            register: None,
         })
+    }
+
+    /// Lets a member's register check and record the other side of each connection.
+    pub fn with_register(self, register: Arc<Register>, remote: Remote) -> Server {
+        Server { register: Some((register, remote)), ..self }
     }
 
     /// The expiry times of the server certificate chain and of the trusted CAs.
@@ -69,14 +77,14 @@ impl Server {
     /// # Errors
     /// If the handshake fails. The client is sent a TLS alert if one applies.
     pub async fn accept(&self, socket: Socket, time_limit: Duration) -> Result<Stream, Rejected> {
-        let verifier = Verifier::new(self.protocol.provider.clone(), self.clients.clone(), None);
+        let verifier = Verifier::new(self.protocol.provider.clone(), self.clients.clone(), None, self.register.clone());
         let resolver = Arc::new(CertificateResolver { identity: self.identity.get(), server_name: OnceLock::new() });
         let config = self.config(verifier.clone(), resolver.clone());
         let config = config.map_err(|error| HandshakeError::Failed(std::io::Error::other(error)))?;
         let accepting =
             tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(BufferedSocket::new(socket)).into_fallible();
         let cause = match timeout(time_limit, accepting).await {
-            Ok(Ok(stream)) => return Ok(Stream::encrypted(stream.into())),
+            Ok(Ok(stream)) => return Ok(Stream::encrypted(stream.into(), verifier.admit())),
             Err(_) => HandshakeError::TimedOut(time_limit),
             Ok(Err((error, socket))) => {
                 lingering_close(socket).await;

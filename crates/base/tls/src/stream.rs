@@ -2,13 +2,15 @@
 
 use crate::buffered::BufferedSocket;
 use crate::error::explain;
+use crate::register::Admission;
 use crate::verify::CertificateInfo;
 use rustls::pki_types::CertificateDer;
 use socket::{Detached, Socket};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
@@ -32,6 +34,15 @@ pub enum Stream {
 #[derive(Debug)]
 pub struct Encrypted {
     tls: tokio_rustls::TlsStream<BufferedSocket>,
+    admission: Option<Arc<Admission>>,
+}
+
+impl Encrypted {
+    /// The stream, or an error once the remote certificate is revoked.
+    fn admitted(&mut self, reader: Option<&Waker>) -> io::Result<Pin<&mut tokio_rustls::TlsStream<BufferedSocket>>> {
+        self.admission.as_ref().map_or(Ok(()), |admission| admission.check(reader))?;
+        Ok(Pin::new(&mut self.tls))
+    }
 }
 
 /// A connection that is not registered with any runtime.
@@ -42,8 +53,8 @@ pub struct DetachedStream {
 }
 
 impl Stream {
-    pub(crate) fn encrypted(tls: tokio_rustls::TlsStream<BufferedSocket>) -> Stream {
-        Stream::Tls(Box::new(Encrypted { tls }))
+    pub(crate) fn encrypted(tls: tokio_rustls::TlsStream<BufferedSocket>, admission: Option<Arc<Admission>>) -> Stream {
+        Stream::Tls(Box::new(Encrypted { tls, admission }))
     }
 
     /// Whether the connection is encrypted.
@@ -146,7 +157,7 @@ impl AsyncRead for Stream {
         match self.get_mut() {
             Stream::Plain(socket) => Pin::new(socket).poll_read(cx, buffer),
             // With TLS 1.3, a rejection of the local certificate is reported by the first read.
-            Stream::Tls(encrypted) => Pin::new(&mut encrypted.tls).poll_read(cx, buffer).map_err(explain),
+            Stream::Tls(encrypted) => encrypted.admitted(Some(cx.waker()))?.poll_read(cx, buffer).map_err(explain),
         }
     }
 }
@@ -155,7 +166,7 @@ impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Stream::Plain(socket) => Pin::new(socket).poll_write(cx, bytes),
-            Stream::Tls(encrypted) => Pin::new(&mut encrypted.tls).poll_write(cx, bytes),
+            Stream::Tls(encrypted) => encrypted.admitted(None)?.poll_write(cx, bytes),
         }
     }
 
@@ -166,7 +177,7 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Stream::Plain(socket) => Pin::new(socket).poll_write_vectored(cx, parts),
-            Stream::Tls(encrypted) => Pin::new(&mut encrypted.tls).poll_write_vectored(cx, parts),
+            Stream::Tls(encrypted) => encrypted.admitted(None)?.poll_write_vectored(cx, parts),
         }
     }
 

@@ -3,7 +3,9 @@
 use crate::files::{self, CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
 use crate::identity::Expiry;
 use crate::pem;
+use crate::presented::Presented;
 use crate::protocol::Version;
+use crate::register::{Admission, Register, Remote};
 use crate::setup_error::SetupError;
 use crate::verify::{self, Allowed, Refusal, RevocationList, Roots, Usage};
 use locks::Mutex;
@@ -119,17 +121,17 @@ impl Trusted {
         intermediates: &[CertificateDer<'_>],
         usage: Usage,
         now: UnixTime,
-    ) -> Result<(), Refusal> {
-        match &self.authorities {
-            Authorities::Files(files) => verify::chain(leaf, intermediates, &files.get().roots, usage, now)?,
-            Authorities::System(roots) => verify::chain(leaf, intermediates, roots, usage, now)?,
-        }
+    ) -> Result<Vec<CertificateDer<'static>>, Refusal> {
+        let path = match &self.authorities {
+            Authorities::Files(files) => verify::path(leaf, intermediates, &files.get().roots, usage, now)?,
+            Authorities::System(roots) => verify::path(leaf, intermediates, roots, usage, now)?,
+        };
         if let Some(revoked) = &self.revoked {
             let revoked = revoked.get();
             revoked.check(std::slice::from_ref(leaf))?;
             revoked.check(intermediates)?;
         }
-        self.allowed.check(leaf)
+        self.allowed.check(leaf).map(|()| path)
     }
 }
 
@@ -143,12 +145,32 @@ pub(crate) struct Verifier {
     hinted: OnceLock<Option<Arc<CaFile>>>,
     /// The detailed reason for a rejection, which a rustls error cannot carry.
     refusal: Mutex<Option<Refusal>>,
+    register: Option<(Arc<Register>, Remote)>,
+    /// The accepted certificate, if there is a register.
+    presented: Mutex<Option<Presented>>,
 }
 
 impl Verifier {
     /// Without `trusted`, every certificate is accepted, and only possession of its key is verified.
-    pub fn new(provider: Arc<CryptoProvider>, trusted: Option<Arc<Trusted>>, name: Option<String>) -> Arc<Verifier> {
-        Arc::new(Verifier { provider, trusted, name, hinted: OnceLock::new(), refusal: Mutex::new(None) })
+    pub fn new(
+        provider: Arc<CryptoProvider>,
+        trusted: Option<Arc<Trusted>>,
+        name: Option<String>,
+        register: Option<(Arc<Register>, Remote)>,
+    ) -> Arc<Verifier> {
+        let (hinted, refusal, presented) = Default::default();
+        Arc::new(Verifier { provider, trusted, name, hinted, refusal, register, presented })
+    }
+
+    /// Records the connection in the register. The handshake must be complete.
+    pub fn admit(&self) -> Option<Arc<Admission>> {
+        let (register, remote) = self.register.as_ref()?;
+        Some(register.admit(self.presented.lock().take()?, *remote))
+    }
+
+    fn check_holder(&self, path: &[CertificateDer<'_>]) -> Result<(), Refusal> {
+        let Some((register, remote)) = &self.register else { return Ok(()) };
+        register.check(self.presented.lock().insert(Presented::of(path)), *remote)
     }
 
     /// Why the other side was refused, if it was.
@@ -194,7 +216,8 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         if let Some(trusted) = &self.trusted {
-            trusted.check(leaf, intermediates, Usage::Client, now).map_err(|refusal| self.reject(refusal))?;
+            let path = trusted.check(leaf, intermediates, Usage::Client, now);
+            path.and_then(|path| self.check_holder(&path)).map_err(|refusal| self.reject(refusal))?;
         }
         Ok(ClientCertVerified::assertion())
     }
@@ -232,7 +255,8 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(trusted) = &self.trusted {
-            let checked = trusted.check(leaf, intermediates, Usage::Server, now).and_then(|()| match &self.name {
+            let path = trusted.check(leaf, intermediates, Usage::Server, now);
+            let checked = path.and_then(|path| self.check_holder(&path)).and_then(|()| match &self.name {
                 Some(name) => verify::host(leaf, name),
                 None => verify::host(leaf, &dialled.to_str()),
             });

@@ -7,17 +7,19 @@ mod flags;
 mod report;
 mod restore;
 
+use std::path::PathBuf;
+
 use clap::ArgMatches;
 use cmdline::dispatch::block_on;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::spec::CommandSpec;
 use cmdline::text::names;
-use provision::{Access, Admin, Application, Checks, Host, Step};
+use provision::{Access, Admin, Application, Changes, Checks, Host, Step};
 
 use self::flags::{
-    ADMIN, ARCHIVE, FINISH, FORCE, LIFETIME, OUTPUT, PREFIX, READ_ONLY, ROOT, admin_path, new_directory, non_empty,
-    output,
+    ADD_NAME, ADMIN, ARCHIVE, AUTHORITY, FINISH, FOR_ETCD, FORCE, GATEWAY, LIFETIME, OUTPUT, PREFIX, READ_ONLY, ROOT,
+    SKIP_CLIENTS, admin_path, new_directory, non_empty, output,
 };
 use self::report::{failure, warn};
 use crate::args::paths;
@@ -37,6 +39,7 @@ Examples:
         .flags(&[
             Flag { help: "Required. The directory for the folders. It must be new or empty.", ..OUTPUT },
             ARCHIVE,
+            AUTHORITY,
             Flag { help: "The lifetime of the members' certificates (default: 365d)", ..LIFETIME },
         ])
 };
@@ -53,26 +56,48 @@ Creates a user and a role with this name in the running cluster, and writes a fo
 Examples:
   etcdutl cluster add-client app --prefix /app/
   etcdutl cluster add-client kube-apiserver --root
+  etcdutl cluster add-client patroni --prefix /service/ --gateway
 ",
     ..CommandSpec::new("add-client <name> --prefix <prefix> [options]", "Gives an application a user and a certificate")
-        .flags(&[ADMIN, OUTPUT, PREFIX, READ_ONLY, ROOT, LIFETIME])
+        .flags(&[ADMIN, OUTPUT, PREFIX, READ_ONLY, ROOT, GATEWAY, LIFETIME])
+};
+const REMOVE_MEMBER: CommandSpec = CommandSpec {
+    long: "Removes the member from the running cluster, if it is still one, and revokes all certificates of its host. \
+           This cannot be undone.\n",
+    ..CommandSpec::new("remove-member <name> [options]", "Removes a host, and takes its access away").flags(&[ADMIN])
+};
+const REMOVE_CLIENT: CommandSpec = CommandSpec {
+    long: "Revokes all certificates of an application in the running cluster, and deletes its user and its role. Its \
+           keys stay. This cannot be undone.\n",
+    ..CommandSpec::new("remove-client <name> [options]", "Takes the access of an application away").flags(&[ADMIN])
 };
 const RENEW: CommandSpec = CommandSpec {
     long: "Gives a client's folder a new certificate, and a member's folder the current authorities. If the cluster \
            runs, they also get its current members. Without arguments, it renews the admin folder and all folders of \
            the cluster beside it.\n",
     ..CommandSpec::new("renew [folder]... [options]", "Brings folders up to date, with new certificates for clients")
-        .flags(&[ADMIN, Flag { help: "The lifetime of the certificates (default: as before)", ..LIFETIME }])
+        .flags(&[
+            ADMIN,
+            Flag { help: "The lifetime of the certificates (default: as before)", ..LIFETIME },
+            ADD_NAME,
+            FOR_ETCD,
+        ])
 };
 const ROTATE: CommandSpec = CommandSpec {
     long: "Replaces both authorities in two steps, without downtime. The first adds new ones. The second, --finish, \
            retires the old ones. Each step prints what to copy, and can be repeated.\n",
-    ..CommandSpec::new("rotate [options]", "Replaces the certificate authorities").flags(&[ADMIN, FINISH, FORCE])
+    ..CommandSpec::new("rotate [options]", "Replaces the certificate authorities").flags(&[
+        ADMIN,
+        AUTHORITY,
+        FINISH,
+        SKIP_CLIENTS,
+        FORCE,
+    ])
 };
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("cluster <subcommand>", "Sets up a secure cluster, and maintains it")
-    .subcommands(&[INIT, ADD_MEMBER, ADD_CLIENT, RENEW, ROTATE, restore::COMMAND]);
+    .subcommands(&[INIT, ADD_MEMBER, ADD_CLIENT, REMOVE_MEMBER, REMOVE_CLIENT, RENEW, ROTATE, restore::COMMAND]);
 
 /// Runs one of the commands.
 pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
@@ -80,6 +105,8 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
         "init" => init(matches),
         "add-member" => block_on(add_member(matches)),
         "add-client" => block_on(add_client(matches)),
+        "remove-member" => block_on(remove_member(matches)),
+        "remove-client" => block_on(remove_client(matches)),
         "renew" => block_on(renew(matches)),
         "restore" => block_on(restore::run(matches)),
         _ => block_on(rotate(matches)),
@@ -91,7 +118,9 @@ fn init(matches: &ArgMatches) -> Result<()> {
     let hosts = Host::parse_all(&flags::words(matches)?).map_err(failure)?;
     let archive = non_empty(&ARCHIVE, matches)?;
     let archive = archive.as_deref().map(provision::archive_location).transpose().map_err(failure)?;
-    let folders = provision::init(&output, &hosts, flags::lifetime(matches)?, archive.as_deref()).map_err(failure)?;
+    let (lifetime, authority) = (flags::lifetime(matches)?, non_empty(&AUTHORITY, matches)?.map(PathBuf::from));
+    let folders =
+        provision::init(&output, &hosts, lifetime, archive.as_deref(), authority.as_deref(), &warn).map_err(failure)?;
     report::init(&output, &hosts, &folders, archive.as_deref())
 }
 
@@ -114,26 +143,45 @@ async fn add_client(matches: &ArgMatches) -> Result<()> {
         (None, true) if !is_read_only => Access::Root,
         _ => return Err(Failure::arguments("give either --prefix PREFIX, optionally with --read-only, or --root")),
     };
-    let application = Application::new(&user, access.clone()).map_err(failure)?;
+    let application = Application::new(&user, access.clone(), GATEWAY.is_on(matches)).map_err(failure)?;
     let admin = admin(matches)?;
     let added = provision::add_client(&admin, &application, output(matches)?, lifetime, &warn).await;
-    report::added_client(&user, &access, &added.map_err(failure)?)
+    report::added_client(&user, &access, GATEWAY.is_on(matches), &added.map_err(failure)?)
+}
+
+async fn remove_member(matches: &ArgMatches) -> Result<()> {
+    let [name] = names(matches, "give the name of one member, such as: remove-member m1")?;
+    let admin = admin(matches)?;
+    report::removed_member(&admin, &name, provision::remove_member(&admin, &name, &warn).await.map_err(failure)?)
+}
+
+async fn remove_client(matches: &ArgMatches) -> Result<()> {
+    let [user] = names(matches, "give the name of one application, such as: remove-client app")?;
+    provision::remove_client(&admin(matches)?, &user, &warn).await.map_err(failure)?;
+    report::removed_client(&user)
 }
 
 async fn renew(matches: &ArgMatches) -> Result<()> {
     let (lifetime, admin) = (flags::lifetime(matches)?, admin(matches)?);
-    report::renewed(&provision::renew(&admin, &paths(matches), lifetime, &warn).await.map_err(failure)?)
+    let changes = Changes { lifetime, names: ADD_NAME.list(matches), is_for_etcd: FOR_ETCD.is_on(matches) };
+    report::renewed(&provision::renew(&admin, &paths(matches), &changes, &warn).await.map_err(failure)?, &changes)
 }
 
 async fn rotate(matches: &ArgMatches) -> Result<()> {
     let step = if FINISH.is_on(matches) { Step::Finish } else { Step::Begin };
-    let checks = if FORCE.is_on(matches) { Checks::Skipped } else { Checks::Required };
+    let checks = match (FORCE.is_on(matches), SKIP_CLIENTS.is_on(matches)) {
+        (true, _) => Checks::Skipped,
+        (false, true) => Checks::MembersOnly,
+        (false, false) => Checks::Required,
+    };
+    let authority = non_empty(&AUTHORITY, matches)?.map(PathBuf::from);
     if !flags::words(matches)?.is_empty() {
         return Err(Failure::arguments("rotate takes no arguments; give the admin folder with --admin"));
     }
     let admin = admin(matches)?;
-    let (rotation, renewed) = provision::rotate(&admin, step, checks, &warn).await.map_err(failure)?;
-    report::rotated(&admin, step, rotation, &renewed)
+    let (rotation, renewed) =
+        provision::rotate(&admin, step, authority.as_deref(), checks, &warn).await.map_err(failure)?;
+    report::rotated(step, rotation, &renewed)
 }
 
 /// Opens and locks the folder that `--admin` or the environment names.

@@ -152,6 +152,12 @@ fn restore_with(
         lock_timeout,
     })?;
     warn_of_defects(snapshot, &restored.defects);
+    if restored.uses_certificates {
+        cmdline::out::warning(
+            "the backup lacks later revocations and deletions of users, so removed clients and hosts may have access \
+             again. In a cluster of `cluster init`, run `etcdutl cluster renew` as soon as the members run",
+        );
+    }
     log_changes(&restored, bump_revision);
     let result = [
         ("cluster-id", format!("{:x}", restored.cluster.id)),

@@ -7,6 +7,7 @@ mod backups;
 mod cluster;
 mod divergence;
 mod histories;
+mod identities;
 mod machines;
 mod production;
 mod repairs;
@@ -17,6 +18,8 @@ pub use availability::client_tls_advice;
 pub(crate) use availability::{is_stuck, transfers};
 pub(crate) use cluster::{Cluster, is_new};
 pub use cluster::{rejection, tls_error};
+pub use identities::{identities_of, replaces, used_certificates};
+pub use machines::CERTIFICATE_WARNING_SECONDS;
 pub use production::production;
 use proto::quoratepb::Finding;
 
@@ -48,6 +51,9 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         machines::round_trips,
         machines::clocks,
         machines::certificates,
+        identities::missing_names,
+        identities::client_certificates,
+        identities::unrevoked_hosts,
         machines::versions,
         machines::not_examined,
     ];

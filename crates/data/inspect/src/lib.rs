@@ -20,7 +20,10 @@ pub mod words;
 use std::time::SystemTime;
 
 pub use diagnosis::{diagnose, diagnose_at, members_of};
-pub use findings::{client_tls_advice, production, rejection, tls_error};
+pub use findings::{
+    CERTIFICATE_WARNING_SECONDS, client_tls_advice, identities_of, production, rejection, replaces, tls_error,
+    used_certificates,
+};
 pub use histories::{are_apart, judged};
 pub use metrics::{measure_clock, observe};
 pub use usage::{Usage, prefix_of};

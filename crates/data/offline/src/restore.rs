@@ -73,6 +73,10 @@ pub struct Restored {
     pub compacted: i64,
     /// What is wrong with a data directory.
     pub defects: Defects,
+    /// The names of the roles.
+    pub roles: Vec<Vec<u8>>,
+    /// Whether the user root has no password, as in a cluster of `etcdutl cluster init`.
+    pub uses_certificates: bool,
 }
 
 /// Creates the data directory. Members restored from the same backup with the same flags form one cluster, including
@@ -142,7 +146,10 @@ fn stage(
     }
     guard::place(&disk)?;
     let view = store.view();
-    Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted(), defects }))
+    let roles = view.auth().roles().map(|role| role.name.to_vec()).collect();
+    let uses_certificates = view.auth().user(store::auth::ROOT).is_some_and(|root| root.password.is_empty());
+    let (revision, compacted) = (view.revision(), view.compacted());
+    Ok((partial, disk, Restored { cluster, revision, compacted, defects, roles, uses_certificates }))
 }
 
 /// Refuses a data directory that has more than stray files, and the record of a start that was refused.

@@ -13,7 +13,7 @@ use std::io;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::Arc;
-use syntax::{endpoint, url};
+use syntax::{Url, endpoint, url};
 use tokio::net::UnixListener;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
@@ -33,8 +33,7 @@ pub(super) struct Process {
 impl Launcher {
     pub(super) fn new(config: &Config, location: &str, edge: &Arc<Edge>) -> Launcher {
         let clients = &config.security.clients;
-        let has_login = is_given(config, "user") || is_given(config, "auth-jwt-token");
-        let has_own_access = is_given(config, "cert") || (has_login && !clients.requires_certificates());
+        let has_own_access = is_given(config, "cert") || (has_login(config) && !clients.requires_certificates());
         let edge = (clients.issuer.is_some() && !has_own_access).then(|| edge.clone());
         Launcher { command: command(config, location), edge }
     }
@@ -70,6 +69,10 @@ pub(super) fn is_given(config: &Config, flag: &str) -> bool {
     config.archive_args.iter().any(|word| word.split('=').next() == Some(&format!("--{flag}")))
 }
 
+fn has_login(config: &Config) -> bool {
+    is_given(config, "user") || is_given(config, "auth-jwt-token")
+}
+
 fn command(config: &Config, location: &str) -> Command {
     // The link still works after an upgrade has replaced the file.
     let link = Some(PathBuf::from("/proc/self/exe")).filter(|link| link.exists());
@@ -77,8 +80,13 @@ fn command(config: &Config, location: &str) -> Command {
     command.arg0("etcdctl").args(["archive", "run"]).args(&config.archive_args).args(["--", location]);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).env_remove("NOTIFY_SOCKET");
     command.env(PARENT_PID_VARIABLE, std::process::id().to_string());
-    let mut variables = vec![("endpoints", url::to_strings(&config.advertise_client_urls).join(",").into())];
-    let clients = &config.security.clients;
+    let (clients, mut urls) = (&config.security.clients, config.advertise_client_urls.clone());
+    // An archiver that can use TLS must not send its password without.
+    if has_login(config) && (clients.issuer.is_some() || is_given(config, "cacert")) && urls.iter().any(Url::is_secure)
+    {
+        urls.retain(Url::is_secure);
+    }
+    let mut variables = vec![("endpoints", url::to_strings(&urls).join(",").into())];
     if let Some(issuer) = &clients.issuer {
         // The shell that has started the member may be set up for another user or cluster.
         let names = std::env::vars_os().map(|(name, _)| name);

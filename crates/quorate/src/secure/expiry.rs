@@ -1,10 +1,11 @@
 //! Exports certificate expiry times as metrics, and logs warnings weeks in advance.
 
 use super::TlsContext;
+use locks::Mutex;
 use prometheus::IntGaugeVec;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 use telemetry::logging::timestamp::rfc3339;
 use telemetry::metrics::REGISTRY;
@@ -24,7 +25,7 @@ static NOT_AFTER: LazyLock<IntGaugeVec> = LazyLock::new(|| {
 
 /// Periodically updates the metrics and warns about certificates that expire soon. Runs until shutdown. The
 /// `issued` files get no warning, because a failed renewal is reported.
-pub async fn watch(secure: TlsContext, issued: Vec<PathBuf>) {
+pub async fn watch(secure: TlsContext, issued: Arc<Mutex<Vec<PathBuf>>>) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     let mut warned_at: Option<Instant> = None;
     let mut exported = BTreeMap::<[String; 2], i64>::new();
@@ -35,7 +36,7 @@ pub async fn watch(secure: TlsContext, issued: Vec<PathBuf>) {
         let Ok(found) = tokio::task::spawn_blocking(move || secure.expiries()).await else { return };
         if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
             warned_at = Some(Instant::now());
-            let given = found.iter().filter(|expiry| !issued.contains(&expiry.file));
+            let given = found.iter().filter(|expiry| !issued.lock().contains(&expiry.file));
             given.for_each(|expiry| log_expiry(expiry, SystemTime::now()));
         }
         // If several certificates in a file have the same subject, the earliest expiry is reported.

@@ -4,16 +4,20 @@
 
 use crate::StartError;
 use config::{Config, Side};
+use locks::Mutex;
 use prometheus::IntGaugeVec;
-use std::net::IpAddr;
+use proto::quoratepb::Identities;
+use std::collections::BTreeSet;
+use std::fs;
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 use syntax::Url;
+use telemetry::audit;
 use telemetry::logging::throttle::Throttle;
 use telemetry::logging::timestamp::rfc3339;
 use telemetry::metrics::REGISTRY;
-use tls::{Issuer, Pair, SetupError, Subject};
+use tls::{Issued, Issuer, LOOPBACK, Pair, SetupError, Subject, host_name};
 
 /// How often the files are checked, unless their lifetime is very short. A new authority takes effect in this time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,17 +38,26 @@ static ROTATING: LazyLock<IntGaugeVec> = LazyLock::new(|| {
 
 /// The certificates that a member keeps up to date.
 pub struct Renewals {
+    /// The files of those that it can renew without the operator.
+    pub files: Arc<Mutex<Vec<PathBuf>>>,
+    /// What its issuers say about it.
+    pub identity: Arc<Mutex<Identities>>,
     certificates: Vec<Managed>,
     errors: Throttle,
 }
 
 struct Managed {
-    prefix: &'static str,
-    issuer: PathBuf,
-    /// The file of trusted authorities.
-    trusted: Option<PathBuf>,
+    side: Side,
+    file: PathBuf,
+    /// The last valid content of that file.
+    issuer: Option<Issuer>,
+    /// The content of the file of trusted authorities.
+    trusted: Vec<u8>,
     pair: Pair,
     subject: Subject,
+    /// The hosts in the advertised URLs.
+    advertised: Vec<String>,
+    audit: Option<audit::Log>,
     /// Whether the last attempt has failed. A single failure may be an authority that is just being copied.
     has_failed: bool,
 }
@@ -53,14 +66,18 @@ impl Renewals {
     /// Issues the certificates that are due.
     ///
     /// # Errors
-    /// If that fails for one that is missing or has expired. A member must be able to start on a full disk.
-    pub fn start(config: &Config) -> Result<Renewals, StartError> {
-        let certificates = managed(config);
-        for certificate in &certificates {
-            let Err(source) = certificate.renew() else { continue };
+    /// If that fails for one that is missing or has expired. A member must be able to start on a full disk. Also if a
+    /// certificate cannot have an advertised name.
+    pub fn start(config: &Config, audit: Option<audit::Log>) -> Result<Renewals, StartError> {
+        let mut certificates = managed(config, audit);
+        for certificate in &mut certificates {
+            let (renewed, missing, prefix) = (certificate.renew(), certificate.missing(), certificate.side.prefix);
+            if missing.iter().any(|name| certificate.advertised.contains(name)) {
+                return Err(StartError::Config(lacks_names(&missing)));
+            }
+            let Err(source) = renewed else { continue };
             let now = unix_seconds(SystemTime::now());
             if !certificate.pair.read().is_ok_and(|(_, info)| info.not_after > now) {
-                let prefix = certificate.prefix;
                 let context = match source {
                     SetupError::Io { action: "write" | "create", .. } => {
                         format!("--{prefix}issuer-file needs a writable folder for --{prefix}cert-file")
@@ -70,12 +87,11 @@ impl Renewals {
                 return Err(StartError::Tls { context, source });
             }
         }
-        Ok(Renewals { certificates, errors: Throttle::new(ERROR_INTERVAL) })
-    }
-
-    /// The files of the certificates.
-    pub fn files(&self) -> Vec<PathBuf> {
-        self.certificates.iter().map(|certificate| certificate.pair.certificate.clone()).collect()
+        certificates.iter().for_each(Managed::remove_archiver_pair);
+        let (files, identity) = Default::default();
+        let mut renewals = Renewals { files, identity, certificates, errors: Throttle::new(ERROR_INTERVAL) };
+        renewals.publish();
+        Ok(renewals)
     }
 
     /// Runs until shutdown.
@@ -99,87 +115,141 @@ impl Renewals {
             }
             certificate.has_failed = renewed.is_err();
         }
+        self.publish();
         self
+    }
+
+    fn publish(&mut self) {
+        let all = || self.certificates.iter();
+        let issuers = || all().filter_map(|it| it.issuer.as_ref());
+        let distinct = |of: fn(&Managed) -> Vec<String>| Vec::from_iter(all().flat_map(of).collect::<BTreeSet<_>>());
+        let for_clients = all().filter(|it| it.side.prefix.is_empty());
+        let identity = Identities {
+            host: issuers().find_map(Issuer::host).map(|host| host.to_string()).unwrap_or_default(),
+            has_shared_keys: issuers().any(|it| it.is_shared() || (it.is_generated() && it.host().is_none())),
+            names: distinct(|it| it.subject.hosts.clone()),
+            missing_names: distinct(Managed::missing),
+            client_authorities: for_clients.flat_map(|it| tls::authority_ids(&it.trusted)).collect(),
+            ..Identities::default()
+        };
+        if !identity.missing_names.is_empty() && self.errors.due("", Instant::now()).is_some() {
+            tracing::error!(error = lacks_names(&identity.missing_names), "the certificates lack a name");
+        }
+        *self.identity.lock() = identity;
+        let renewed = all().filter(|it| !it.issuer.as_ref().is_some_and(Issuer::is_finished));
+        *self.files.lock() = renewed.map(|it| it.pair.certificate.clone()).collect();
     }
 }
 
 impl Managed {
-    fn renew(&self) -> Result<(), SetupError> {
+    fn renew(&mut self) -> Result<(), SetupError> {
         let (now, file) = (SystemTime::now(), self.pair.certificate.display().to_string());
-        let renewed = Issuer::read(&self.issuer).and_then(|issuer| {
-            ROTATING.with_label_values(&[self.issuer.display().to_string()]).set(issuer.has_predecessor().into());
-            if let Some((file, Ok(trusted))) = self.trusted.as_ref().map(|file| (file, std::fs::read(file))) {
-                let is_rotating = issuer.is_trusted_with_predecessor(&trusted);
-                ROTATING.with_label_values(&[file.display().to_string()]).set(is_rotating.into());
-            }
-            issuer.renew(&self.pair, &self.subject, now)
-        });
-        let due = RENEWAL_DUE.with_label_values(&[&file]);
-        match &renewed {
-            Ok(issued) => due.set(unix_seconds(issued.renewal_due)),
+        let (renewed, due) = (self.issue_if_due(now), || RENEWAL_DUE.with_label_values(&[&file]));
+        match renewed.as_ref().map(|issued| issued.renewal_due) {
+            Ok(Some(time)) => due().set(unix_seconds(time)),
+            Ok(None) => drop(RENEWAL_DUE.remove_label_values(&[&file])),
             // It counts as overdue from the first failure on.
-            Err(_) if due.get() == 0 || due.get() > unix_seconds(now) => due.set(unix_seconds(now)),
+            Err(_) if due().get() == 0 || due().get() > unix_seconds(now) => due().set(unix_seconds(now)),
             Err(_) => {}
         }
         if let Some(issued) = renewed.as_ref().ok().filter(|issued| issued.is_new) {
-            tracing::info!(file, "not-after" = rfc3339(issued.not_after, 0), "issued a certificate");
+            let not_after = rfc3339(issued.not_after, 0);
+            tracing::info!(file, "not-after" = not_after, "issued a certificate");
+            if let (Some(log), Ok((_, info))) = (&self.audit, self.pair.read()) {
+                log.own_action(
+                    "Certificate.Renew",
+                    &[("file", &file), ("serial", &info.serial), ("not_after", &not_after)],
+                );
+                // A start may still fail.
+                log.flush();
+            }
         }
         renewed.map(drop)
     }
+
+    fn issue_if_due(&mut self, now: SystemTime) -> Result<Issued, SetupError> {
+        let issuer = Issuer::read(&self.file)?;
+        let mut subject = self.subject.clone();
+        if issuer.host().is_some() {
+            subject.hosts = Vec::from_iter(issuer.names());
+        } else if issuer.is_generated() {
+            subject.hosts.extend(LOOPBACK.map(str::to_owned).into_iter().filter(|it| !self.subject.hosts.contains(it)));
+        }
+        let issuer = &*self.issuer.insert(issuer);
+        // The folder of another host must not replace a certificate that fits.
+        let missing: Vec<_> = self.advertised.iter().filter(|it| !subject.hosts.contains(it)).cloned().collect();
+        if !missing.is_empty() {
+            return Err(SetupError::Generate(lacks_names(&missing)));
+        }
+        let issued = issuer.renew(&self.pair, &subject, now)?;
+        ROTATING.with_label_values(&[self.file.display().to_string()]).set(issuer.has_predecessor().into());
+        if let Some((file, Ok(trusted))) = self.side.authorities.as_ref().map(|file| (file, fs::read(file))) {
+            let is_rotating = issuer.is_trusted_with_predecessor(&trusted);
+            ROTATING.with_label_values(&[file.display().to_string()]).set(is_rotating.into());
+            self.trusted = trusted;
+        }
+        Ok(issued)
+    }
+
+    /// The hosts in its URLs for which its issuer may not sign.
+    fn missing(&self) -> Vec<String> {
+        let Some(names) = self.issuer.as_ref().filter(|it| it.host().is_some()).map(Issuer::names) else {
+            return vec![];
+        };
+        let is_needed = |name: &&String| self.advertised.contains(name) || !LOOPBACK.contains(&name.as_str());
+        self.subject.hosts.iter().filter(is_needed).filter(|name| !names.contains(*name)).cloned().collect()
+    }
+
+    /// An older member has issued a certificate of the user root for its archiver.
+    fn remove_archiver_pair(&self) {
+        let [certificate, key] = ["archive.pem", "archive-key.pem"].map(|it| self.pair.certificate.with_file_name(it));
+        let pair = Pair { certificate, key };
+        if self.issuer.is_some() && pair.read().is_ok_and(|(_, info)| info.subject == "CN=root") {
+            // The next start tries again.
+            let _ = fs::remove_file(pair.key).and_then(|()| fs::remove_file(pair.certificate));
+        }
+    }
 }
 
-/// The certificate with which the member's archiver is the user root, if the member can issue one.
-pub fn archiver_pair(config: &Config) -> Option<Pair> {
-    let side = &config.security.clients;
-    let beside = side.certificate.as_ref().filter(|_| side.issuer.is_some() && config.archive_location.is_some())?;
-    Some(Pair { certificate: beside.with_file_name("archive.pem"), key: beside.with_file_name("archive-key.pem") })
+fn lacks_names(names: &[String]) -> String {
+    let names = names.join(",");
+    format!(
+        "this host may not issue certificates for {names}. Check that it has its own folder. For a new name, the \
+         operator runs `etcdutl cluster renew FOLDER --add-name {names}`, and copies FOLDER/authority here"
+    )
 }
 
-fn managed(config: &Config) -> Vec<Managed> {
-    let (security, lifetime) = (&config.security, config.security.issued_lifetime);
-    let of = |side: &Side, pair: Option<Pair>, name: String, hosts| {
-        let (prefix, subject) = (side.prefix, Subject { name, hosts, lifetime });
+fn managed(config: &Config, audit: Option<audit::Log>) -> Vec<Managed> {
+    // The common name is a user name too. With the prefix, a member's name does not select a user by accident.
+    let name: String = "member ".chars().chain(config.name.chars()).take(NAME_LETTERS_MAX).collect();
+    let of = |side: &Side, advertised: &[Url], listened: &[&[Url]]| {
+        // A certificate needs no name for a port without TLS.
+        let urls = advertised.iter().chain(listened.iter().copied().flatten().filter(|url| url.is_secure()));
+        let lifetime = config.security.issued_lifetime;
         Some(Managed {
-            prefix,
-            issuer: side.issuer.clone()?,
-            trusted: side.authorities.clone(),
-            pair: pair?,
-            subject,
+            side: side.clone(),
+            file: side.issuer.clone()?,
+            issuer: None,
+            trusted: Vec::new(),
+            pair: Pair { certificate: side.certificate.clone()?, key: side.key.clone()? },
+            subject: Subject { holder: None, name: name.clone(), hosts: hosts(urls), lifetime },
+            advertised: advertised.iter().filter(|it| it.is_secure()).filter_map(|it| host_name(it.host())).collect(),
+            audit: audit.clone(),
             has_failed: false,
         })
     };
-    // The common name is a user name too. With the prefix, a member's name does not select a user by accident.
-    let name: String = "member ".chars().chain(config.name.chars()).take(NAME_LETTERS_MAX).collect();
-    let server = |side: &Side, urls: &[&[Url]]| {
-        let pair = side.certificate.clone().zip(side.key.clone()).map(|(certificate, key)| Pair { certificate, key });
-        of(side, pair, name.clone(), hosts(&urls.concat()))
-    };
-    let client_urls = [
-        &config.advertise_client_urls[..],
-        &config.listen_client_urls,
-        &config.listen_client_http_urls,
-        &config.listen_metrics_urls,
-    ];
+    let client_urls = [&config.listen_client_urls[..], &config.listen_client_http_urls, &config.listen_metrics_urls];
     let all = [
-        server(&security.peers, &[&config.initial_advertise_peer_urls, &config.listen_peer_urls]),
-        server(&security.clients, &client_urls),
-        of(&security.clients, archiver_pair(config), store::auth::ROOT.to_owned(), Vec::new()),
+        of(&config.security.peers, &config.initial_advertise_peer_urls, &[&config.listen_peer_urls]),
+        of(&config.security.clients, &config.advertise_client_urls, &client_urls),
     ];
     all.into_iter().flatten().collect()
 }
 
 /// The hosts by which the URLs are reached. A wildcard address and a unix socket stand for the local machine.
-fn hosts(urls: &[Url]) -> Vec<String> {
-    let of = |url: &Url| match url.host() {
-        host if host.is_empty() || host.parse().is_ok_and(|address: IpAddr| address.is_unspecified()) => {
-            ["localhost", "127.0.0.1", "::1"].map(str::to_owned).to_vec()
-        }
-        host => vec![host.trim_end_matches('.').to_owned()],
-    };
-    let mut hosts: Vec<String> = urls.iter().flat_map(of).collect();
-    hosts.sort();
-    hosts.dedup();
-    hosts
+fn hosts<'a>(urls: impl Iterator<Item = &'a Url>) -> Vec<String> {
+    let of = |url: &Url| host_name(url.host()).map_or_else(|| LOOPBACK.map(str::to_owned).to_vec(), |name| vec![name]);
+    Vec::from_iter(urls.flat_map(of).collect::<BTreeSet<_>>())
 }
 
 fn unix_seconds(time: SystemTime) -> i64 {

@@ -7,6 +7,7 @@ use super::progress::{Started, State, Stop};
 use crate::bind::{self, Bound};
 use crate::boot::{self, Booted, Discovered};
 use crate::options;
+use crate::secure::records::Records;
 use crate::secure::renewal::Renewals;
 use crate::secure::{TlsContext, expiry};
 use crate::{Failure, StartError};
@@ -80,15 +81,15 @@ async fn run_member(
         bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
     }
     let had_directory = config.data_dir.exists();
-    let renewals = Renewals::start(config)?;
-    let issued = renewals.files();
+    let audit = open_audit_log(config)?;
+    let renewals = Renewals::start(config, audit.clone())?;
+    let (issued, own_identity) = (renewals.files.clone(), renewals.identity.clone());
     spawn(renewals.repeat());
     let (secure, discovered) = tokio::select! {
         discovered = discover(config) => discovered?,
         _ = requested(request) => return Ok(()),
     };
     let secure = &*held.secure.insert(secure);
-    let audit = open_audit_log(config)?;
     let planned = async {
         let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
         if let Some((cluster_id, revision)) = plan.new_cluster() {
@@ -128,6 +129,7 @@ async fn run_member(
         .chain(http.into_iter().map(|bound| (bound, http_protocols)))
         .collect();
     settings.audit.clone_from(&audit);
+    (settings.certificates, settings.own_identity) = (secure.register.clone(), own_identity);
     settings.shows_process = host.shows_process();
     settings.enable_pprof &= host.shows_process();
     if let Some((file, offset)) = &opened.torn_tail {
@@ -182,6 +184,10 @@ async fn run_member(
     host.start_upkeep(config, &running, &disk);
     spawn(api::serve_inspection(handle.clone()));
     spawn(expiry::watch(secure.clone(), issued));
+    if secure.clients.is_some() || secure.metrics.is_some() {
+        spawn(api::watch_client_certificates(handle.clone()));
+    }
+    Records::of(config).into_iter().for_each(|records| spawn(records.keep(secure.register.clone())));
     spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.
     let skips_timeout = is_first_start || handle.view().voters().len() == 1;
@@ -373,6 +379,9 @@ async fn serve_clients(
         tasks::await_version(handle).await;
         if config.initial_auth {
             tasks::enable_initial_auth(handle).await;
+        }
+        if config.security.clients.issuer.is_some() {
+            spawn(tasks::replicate_revocations(handle.clone()));
         }
     });
     if running.has_unconfirmed_restriction {

@@ -13,7 +13,9 @@
 
 mod backups;
 mod client;
+mod expiry;
 mod http;
+mod identities;
 mod inspection;
 mod limits;
 mod listen;
@@ -22,6 +24,7 @@ mod rpc;
 mod status;
 
 pub use backups::{set_archive_on_data_disk, set_archive_unencrypted, set_archiver};
+pub use expiry::watch_client_certificates;
 pub use http::debug::profile_page;
 pub use inspection::{can_archive, serve_inspection};
 pub use listen::{Protocols, serve, serve_archiver, serve_http};

@@ -20,6 +20,7 @@ struct Table {
     api_versions: RwLock<BTreeSet<String>>,
 
     archiver_failing: IntGauge,
+    client_certificates: IntGaugeVec,
     features: IntGaugeVec,
     health_success: IntCounter,
     health_failures: IntCounter,
@@ -57,6 +58,11 @@ impl Table {
             archiver_failing: registry.gauge(
                 "quorate_archiver_failing",
                 "1 if the archiver of this member, or one that reports to it, has a lasting failure.",
+            ),
+            client_certificates: registry.gauges(
+                "quorate_tls_client_certificate_not_after_seconds",
+                "When the first of the certificates that a user connects with expires, in seconds since unix epoch.",
+                &["user"],
             ),
             features: registry.gauges(
                 "etcd_server_feature_enabled",
@@ -124,6 +130,11 @@ pub(crate) fn render(handle: &Handle) -> Vec<u8> {
     handle.refresh_metrics();
     let archiver = crate::backups::archiver(handle);
     TABLE.archiver_failing.set(i64::from(!archiver.failure.is_empty() || !archiver.reported_failure.is_empty()));
+    TABLE.client_certificates.reset();
+    // They are sorted by their end, so the earliest of a user is set last.
+    for client in crate::identities::clients(handle, &[]).iter().rev() {
+        TABLE.client_certificates.with_label_values(&[&client.user]).set(client.not_after);
+    }
     telemetry::metrics::render(telemetry::calls::latencies())
 }
 

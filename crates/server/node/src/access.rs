@@ -159,6 +159,14 @@ impl Access<'_> {
                 self.handle.tokens().resolve(self.flow, token, revision).await.ok_or(Refusal::InvalidAuthToken)?
             }
         };
+        // etcd lets a certificate without a user grant and revoke leases.
+        if self.handle.settings().is_generated
+            && !matches!(operation, Operation::Open)
+            && !caller.user.is_empty()
+            && view.auth().user(&caller.user).is_none()
+        {
+            return Err(Refusal::PermissionDenied);
+        }
         // A lease without keys needs no permission, but it does need a user.
         if matches!(operation, Operation::WriteLease(_) | Operation::ReadLease(_)) {
             view.may(&caller, Operation::Authenticated)?;

@@ -46,6 +46,14 @@ pub struct Settings {
     pub has_auto_compaction: bool,
     /// `--client-cert-auth`: the common name of a client's certificate is a user name.
     pub client_cert_auth: bool,
+    /// `--initial-auth`
+    pub initial_auth: bool,
+    /// Whether the member has the configuration of `etcdutl cluster init`. A certificate then ends with its user.
+    pub is_generated: bool,
+    /// The certificates at its ports. Store adds the revocations of the replicated state.
+    pub certificates: Arc<tls::Register>,
+    /// The part of an observation that follows from the member's own authorities.
+    pub own_identity: Arc<locks::Mutex<proto::quoratepb::Identities>>,
     /// Whether clients may see what belongs to the whole process: its command line, slow requests and warnings.
     pub shows_process: bool,
     /// `--enable-pprof`

@@ -11,6 +11,7 @@ mod leaderless;
 mod markers;
 mod member_lists;
 mod replacements;
+mod revocations;
 mod upkeep;
 pub(crate) mod write_window;
 
@@ -26,4 +27,5 @@ pub use initial_auth::enable_initial_auth;
 pub use leaderless::{report_awaited, report_missing_leader};
 pub use member_lists::compare_member_lists;
 pub use replacements::complete_replacements;
+pub use revocations::replicate_revocations;
 pub use upkeep::{auto_disarm_nospace, promote_learners};

@@ -5,7 +5,12 @@ use std::os::unix::fs::PermissionsExt;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 fn subject() -> Subject {
-    Subject { name: "m1".to_owned(), hosts: vec!["0:0::1".to_owned(), "m1.test".to_owned()], lifetime: 100 * DAY }
+    Subject {
+        holder: None,
+        name: "m1".to_owned(),
+        hosts: vec!["0:0::1".to_owned(), "m1.test".to_owned()],
+        lifetime: 100 * DAY,
+    }
 }
 
 fn pair(directory: &Path, name: &str) -> Pair {
@@ -56,14 +61,14 @@ fn neighbouring_steps_of_a_rotation_trust_each_other() {
     let (mut new, foreign) = (authority(Some(&old)), Issuer::generate(Path::new("f"), "other", None).unwrap());
     let before = (issue(&old, "before"), old.added_to(foreign.added_to(b"").as_bytes()));
     let during = (issue(&new, "during"), new.added_to(before.1.as_bytes()));
-    let retired = new.retire_predecessor(during.1.as_bytes());
+    let retired = new.retire(&[], during.1.as_bytes());
     let after = (issue(&new, "after"), retired);
 
     assert_eq!(
         [&before, &during, &after].map(|(_, trusted)| new.is_trusted_with_predecessor(trusted.as_bytes())),
         [false, true, false]
     );
-    assert_eq!([&old, &new].map(|issuer| issuer.issued_to(&before.0)), [Some("m1".to_owned()), None]);
+    assert_eq!([&old, &new].map(|issuer| issuer.issued_to(&before.0)), [Holder::parse("client/m1/0"), None]);
 
     let steps = [&before, &during, &after];
     let trust = steps.map(|(pair, _)| steps.map(|(_, trusted)| is_trusted(pair, trusted)));
@@ -88,4 +93,18 @@ fn an_unusable_authority_is_refused_with_the_cause() {
     for length in 0..whole.trim_end().len() {
         assert!(refusal(&whole.as_bytes()[..length]).starts_with("f: "));
     }
+}
+
+#[test]
+fn a_host_signs_neither_for_a_client_nor_for_another_host_below_a_common_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let [own, others] = [["m1.db.test", "db.test"], ["m2.db.test", "db.test"]].map(|it| it.map(str::to_owned).into());
+    let holder = Holder::parse("host/m1/1").unwrap();
+    let host = authority(None).for_host(&holder, &own, &others, crate::Remote::Client, DAY).unwrap();
+    let signs = |name: &str| {
+        let subject = Subject { hosts: name.split_whitespace().map(str::to_owned).collect(), ..subject() };
+        host.issue(&pair(directory.path(), "a"), &subject, SystemTime::now()).is_ok()
+    };
+    assert!(signs("m1.db.test db.test localhost 127.0.0.1 ::1"));
+    assert_eq!(["m2.db.test", "other.test", "10.0.0.1", ""].map(signs), [false; 4]);
 }

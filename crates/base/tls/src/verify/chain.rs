@@ -31,6 +31,17 @@ pub fn chain(
     usage: Usage,
     now: UnixTime,
 ) -> Result<(), Refusal> {
+    path(leaf, intermediates, roots, usage, now).map(drop)
+}
+
+/// Like [`chain`], and returns the valid chain from the leaf to the root.
+pub(crate) fn path(
+    leaf: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
+    roots: &Roots,
+    usage: Usage,
+    now: UnixTime,
+) -> Result<Vec<CertificateDer<'static>>, Refusal> {
     let leaf = Certificate::read(leaf)?;
     let mut known: Vec<Certificate> = Vec::new();
     for der in intermediates {
@@ -50,11 +61,13 @@ pub fn chain(
     };
     search.check_validity(&leaf)?;
     if roots.contains(&leaf) {
-        return search.check_purpose(&[&leaf]);
+        return search.check_purpose(&[&leaf]).map(|()| vec![leaf.der.clone().into()]);
     }
-    let result = search.find_issuer(&leaf, &mut vec![&leaf]);
+    let mut path = vec![&leaf];
+    let result = search.find_issuer(&leaf, &mut path);
     // The error of a complete chain is more informative than that of a dead end.
-    result.map_err(|dead_end| search.refused.unwrap_or(dead_end))
+    result.map_err(|dead_end| search.refused.unwrap_or(dead_end))?;
+    Ok(path.iter().map(|certificate| certificate.der.clone().into()).collect())
 }
 
 /// A depth-first search that stops at the first valid chain.
@@ -114,8 +127,7 @@ impl<'a> Search<'a> {
         self.check_validity(parent)?;
         path.push(parent);
         let result = if is_root { self.finish(path) } else { self.find_issuer(parent, path) };
-        path.pop();
-        result
+        result.inspect_err(|_| _ = path.pop())
     }
 
     /// Checks a complete chain, the leaf first.

@@ -26,6 +26,7 @@ mod signature;
 
 pub use crate::unreadable::Unreadable;
 pub use allowed::Allowed;
+pub(crate) use chain::path;
 pub use chain::{Usage, chain};
 pub use host::host;
 pub use info::CertificateInfo;

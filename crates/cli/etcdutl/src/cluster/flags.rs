@@ -6,7 +6,7 @@ use std::time::Duration;
 use archive::time::parse_period;
 use clap::ArgMatches;
 use cmdline::fail::{Failure, Result};
-use cmdline::flag::Flag;
+use cmdline::flag::{Flag, Kind};
 use cmdline::spec::arguments;
 use cmdline::text::utf8;
 
@@ -19,7 +19,14 @@ pub const PREFIX: Flag = Flag::text("prefix", "", "Allow the keys that begin wit
 pub const READ_ONLY: Flag = Flag::switch("read-only", "Allow only reading them");
 pub const ROOT: Flag = Flag::switch("root", "Allow everything, as Kubernetes needs");
 pub const FINISH: Flag = Flag::switch("finish", "Retire the old authorities");
-pub const FORCE: Flag = Flag::switch("force", "Do not check the members' authorities");
+pub const FORCE: Flag = Flag::switch("force", "Go on although that may cut off members or clients");
+pub const SKIP_CLIENTS: Flag = Flag::switch("skip-clients", "Finish although clients still use old certificates");
+pub const AUTHORITY: Flag =
+    Flag::text("authority", "", "Your own authority for the client port: a PEM file with its chain and its key");
+pub const GATEWAY: Flag = Flag::switch("gateway", "Add a password and a certificate for JSON clients, such as Patroni");
+pub const ADD_NAME: Flag = Flag::new("add-name", Kind::Texts, "", "Further names or addresses of the given hosts");
+pub const FOR_ETCD: Flag =
+    Flag::switch("for-etcd", "Also write certificates for etcd into the folder tls of each host");
 
 /// `--cert-lifetime` in whole seconds, if it is given.
 pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {

@@ -8,9 +8,12 @@ use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
 use inspect::words::{count, list};
 use provision::{
-    Access, AddedClient, AddedMember, Admin, Error, Host, Renewal, Renewed, Rotation, STATE_DIRECTORY, Step, Warning,
+    Access, AddedClient, AddedMember, Admin, Changes, Error, Host, Renewal, Renewed, Rotation, STATE_DIRECTORY, Step,
+    Warning,
 };
 use syntax::shell_word;
+
+const COPY_AUTHORITY: &str = "Give each host the files in `authority` of its own folder above, and keep their owner.";
 
 pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<&str>) -> Result<()> {
     if let Some(advice) = size_advice(hosts.len() as u64) {
@@ -21,7 +24,7 @@ pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<
     let backup = backup_advice(archive);
     out::line(&format!(
         "Wrote {}, with folders for {}, and admin for you.\n\
-         Each folder has the keys of the authorities, and so gives full access. Keep them private.\n\
+         Keep them private. Only admin has the keys of the authorities, and no host can replace it.\n\
          {backup}\n\n{}\n2. The cluster begins when all members run. Check it:\n\n     . {}\n     etcdctl doctor --production",
         output.display(),
         list(&names),
@@ -100,15 +103,22 @@ pub fn added_member(admin: &Admin, host: &Host, AddedMember { folder, members }:
     ))
 }
 
-pub fn added_client(user: &str, access: &Access, AddedClient { folder, expiry }: &AddedClient) -> Result<()> {
+pub fn added_client(
+    user: &str,
+    access: &Access,
+    uses_gateway: bool,
+    AddedClient { folder, expiry }: &AddedClient,
+) -> Result<()> {
     let allowed = match access {
         Access::Read(prefix) => format!("read the keys that begin with {prefix:?}"),
         Access::ReadWrite(prefix) => format!("read and write the keys that begin with {prefix:?}"),
         Access::Root => "do everything".to_owned(),
     };
     let expiry = time(*expiry);
+    let files =
+        if uses_gateway { "gateway-cert.pem, gateway-key.pem, the user's password" } else { "cert.pem, key.pem" };
     out::line(&format!(
-        "The user {user} may {allowed}.\nGive the folder {} to the application: ca.pem, cert.pem, key.pem and the \
+        "The user {user} may {allowed}.\nGive the folder {} to the application: ca.pem, {files} and the \
          endpoints. For etcdctl:\n\n     . {}\n\nThe certificate expires at {expiry}. \
          `etcdutl cluster renew` issues another.",
         folder.display(),
@@ -116,27 +126,53 @@ pub fn added_client(user: &str, access: &Access, AddedClient { folder, expiry }:
     ))
 }
 
-pub fn renewed(renewed: &Renewed) -> Result<()> {
-    out::line(&format!("{}\nGive each client its new files. Members renew their own certificates.", folders(renewed)))
+pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
+    size_advice(members as u64).iter().for_each(|advice| out::warning(advice));
+    out::line(&format!(
+        "Removed {name}, and revoked the certificates of its host.\n\n\
+         1. Stop its member. Its data directory still has the keys that it has stored.\n\
+         2. Give each application the file `endpoints` of its folder. Clients do not know of revocations.\n\
+         3. Replace your backup of the admin folder, and load the new endpoints:\n\n     . {}",
+        word(&admin.path().join("env")),
+    ))
 }
 
-pub fn rotated(admin: &Admin, step: Step, rotation: Rotation, renewed: &Renewed) -> Result<()> {
+pub fn removed_client(user: &str) -> Result<()> {
+    out::line(&format!(
+        "Removed {user}, and revoked its certificates. Its keys stay.\nDelete its folder, and replace your backup of the \
+         admin folder."
+    ))
+}
+
+pub fn renewed(renewed: &Renewed, changes: &Changes) -> Result<()> {
+    let is_issued = |(_, it): &(PathBuf, Renewal)| matches!(it, Renewal::Authorities { expiry: Some(_), .. });
+    let hosts = match changes {
+        Changes { is_for_etcd: true, .. } => {
+            "Copy the `tls` of each host's folder to it, after its Quorate has stopped."
+        }
+        _ if !changes.names.is_empty() || renewed.folders.iter().any(is_issued) => COPY_AUTHORITY,
+        _ => "Members renew their own certificates.",
+    };
+    let has_clients = renewed.folders.iter().any(|(_, it)| matches!(it, Renewal::Certificate { .. }));
+    let clients = if has_clients { "Give each client its new files. " } else { "" };
+    out::line(&format!("{}\n{clients}{hosts}", folders(renewed)))
+}
+
+pub fn rotated(step: Step, rotation: Rotation, renewed: &Renewed) -> Result<()> {
     let summary = match rotation {
         Rotation::Begun => "Created new authorities. The old ones are still trusted.",
         Rotation::InProgress => "A rotation is in progress. The old authorities are still trusted.",
-        Rotation::Finished => "Retired the old authorities.",
+        Rotation::Finished => "Retired the old authorities. Each host stops trusting them when it gets its files.",
         Rotation::NotInProgress => "No rotation is in progress.",
     };
     out::write(format!("{summary}\n{}", folders(renewed)).as_bytes())?;
     let copy = format!(
-        "1. Copy the files in {} over those in the folder `authority` on each host, and keep\n   their owner. \
-         No restart is needed.",
-        word(&admin.path().join("authority"))
+        "1. {COPY_AUTHORITY}\n   No restart is needed. Never copy admin/authority, which has the keys of the authorities."
     );
     out::line(&match step {
         Step::Begin => format!(
-            "\n{copy}\n2. Give each client its new ca.pem, cert.pem and key.pem. For a folder that is not listed \
-             above, run\n   `etcdutl cluster renew FOLDER`. Restart clients that read these files only once.\n3. Run \
+            "\n{copy}\n2. Then give each client its new .pem files. For a folder that is not listed \
+             above, run\n   `etcdutl cluster renew FOLDER`. Restart each client, so that it connects with them.\n3. Run \
              `etcdutl cluster rotate --finish`."
         ),
         Step::Finish => format!(
@@ -152,7 +188,11 @@ fn folders(renewed: &Renewed) -> String {
     let mut lines = String::new();
     for (path, renewal) in &renewed.folders {
         let what = match renewal {
-            Renewal::Authorities => "the current authorities".to_owned(),
+            Renewal::Authorities { names, expiry } => {
+                let until = expiry.map(|end| format!(", with a certificate until {}", time(end))).unwrap_or_default();
+                let own: Vec<_> = names.iter().filter(|name| !tls::LOOPBACK.contains(&name.as_str())).collect();
+                format!("the current authorities, for {}{until}", if own.is_empty() { list(names) } else { list(&own) })
+            }
             Renewal::Certificate { user, expiry } => {
                 format!("a new certificate for the user {user}, until {}", time(*expiry))
             }
@@ -216,10 +256,11 @@ pub fn warn(warning: Warning) {
 pub fn failure(error: Error) -> Failure {
     let failure = Failure::new(Exit::Error, &error);
     match error {
-        Error::Argument(_) | Error::NotAdmin(_) | Error::Foreign(_) => failure.exiting(Exit::BadArguments),
+        Error::Argument(_) | Error::NotAdmin(_) | Error::Skipped(..) => failure.exiting(Exit::BadArguments),
         Error::Connection(source) => failure.caused_by(&source).exiting(Exit::BadConnection),
         Error::Request(source)
         | Error::NotAdded(source)
+        | Error::NotRemoved(source)
         | Error::Unreachable { source, .. }
         | Error::PendingLearner { source, .. } => failure.caused_by(&source),
         _ => failure,

@@ -82,7 +82,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
     let snapshot = file.as_ref().map_or_else(|| source.clone(), |file| format!("/dev/fd/{}", file.as_raw_fd()));
     let progress = Progress::new("writing the folders");
-    let (folders, revision) = layout.write(&backup, Path::new(&snapshot)).map_err(failure)?;
+    let (folders, revision) = layout.write(&backup, Path::new(&snapshot), &warn).map_err(failure)?;
     drop(progress);
     report::restored(&output, &layout.hosts, &folders, revision, target.as_deref(), admin.as_ref())
 }
@@ -101,7 +101,9 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
     let members: Vec<String> =
         layout.hosts.iter().map(|host| format!("{} at {}", host.name, host.client_url())).collect();
     let authorities = match admin {
-        Some(admin) => format!("those of {}, so all certificates stay valid", admin.path().display()),
+        Some(admin) => {
+            format!("those of {}, so all certificates stay valid, except revoked ones", admin.path().display())
+        }
         None => "new ones, so every application needs a new certificate".to_owned(),
     };
     out::line(&format!(
@@ -114,6 +116,9 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
         list(&members),
         archive.unwrap_or("nowhere; add --archive"),
     ))?;
+    if admin.is_some() {
+        out::line("The revocations in the admin folder apply again. Repeat a later `etcdctl user delete` yourself.")?;
+    }
     point.warnings.iter().for_each(|warning| out::warning(warning));
     Ok(())
 }

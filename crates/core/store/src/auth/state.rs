@@ -240,7 +240,7 @@ impl Auth {
     }
 
     /// Whether authentication is enabled; `None` if it never was.
-    pub(crate) fn enabled(&self) -> Option<bool> {
+    pub fn enabled(&self) -> Option<bool> {
         self.enabled
     }
 

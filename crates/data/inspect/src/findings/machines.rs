@@ -19,9 +19,10 @@ const SLOW_SYNCS: [(f64, f64, f64); 3] = [(3.0, 0.5, 0.128), (20.0, 0.1, 0.064),
 const ROUND_TRIP_SECONDS_MAX: f64 = 0.1024;
 /// Members log a warning at this difference too.
 const CLOCK_SECONDS_MAX: f64 = 1.0;
-/// The remaining validity at which a warning begins, and at which it becomes critical.
-const CERTIFICATE_WARNING_SECONDS: f64 = 30.0 * 86_400.0;
-const CERTIFICATE_CRITICAL_SECONDS: f64 = 7.0 * 86_400.0;
+/// The remaining validity at which a warning about a certificate begins.
+pub const CERTIFICATE_WARNING_SECONDS: f64 = 30.0 * 86_400.0;
+/// The same for a critical finding.
+pub(super) const CERTIFICATE_CRITICAL_SECONDS: f64 = 7.0 * 86_400.0;
 /// A member's own renewal may be this late.
 const RENEWAL_DELAY_SECONDS_MAX: f64 = 10.0;
 
@@ -109,7 +110,11 @@ pub(super) fn certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
         let evidence = format!("\"{}\" in {} {when}", certificate.subject, certificate.source);
         let file = if certificate.source.contains("://") { "FILE".to_owned() } else { shell_word(&certificate.source) };
         let command = format!("openssl x509 -noout -subject -enddate -in {file}");
+        let is_generated = observation.identities.as_ref().is_some_and(|it| !it.host.is_empty() || it.has_shared_keys);
         let advice = match is_issued {
+            false if is_generated => {
+                "Run `etcdutl cluster renew`, or `rotate` for an authority, and copy the files. Check the new date"
+            }
             true => "The member's log says why it cannot renew it. Remove that cause, and check the new date",
             false => "Replace it on its machine. This finding then ends within a minute. Check the new date",
         };

@@ -9,6 +9,7 @@ use syntax::Url;
 
 use super::backups;
 use super::cluster::finding;
+use super::identities;
 use crate::words::{count, duration, list};
 
 /// The archive of an idle cluster can be five minutes old.
@@ -51,6 +52,7 @@ pub fn production(survey: &[MemberSurvey], is_auth_enabled: Option<bool>) -> Vec
         .into_iter()
         .flatten()
         .chain(single.into_iter().flatten())
+        .chain(identities::shared_keys(survey))
         .chain(backups::risks(survey, report))
         .collect()
 }
@@ -131,7 +133,11 @@ fn authentication(members: &[Examined<'_>]) -> Finding {
 }
 
 fn rotation(members: &[Examined<'_>]) -> Option<Finding> {
-    let names: Vec<&str> = members.iter().filter(|it| it.observation.is_rotating).map(|it| it.name).collect();
+    // The generations of a company's authority have no common name, so only a comparison shows an old one.
+    let trusted = |it: &Examined<'_>| it.observation.identities.as_ref().map_or(0, |it| it.client_authorities.len());
+    let fewest = members.iter().map(trusted).filter(|count| *count > 0).min().unwrap_or_default();
+    let names: Vec<&str> =
+        members.iter().filter(|it| it.observation.is_rotating || trusted(it) > fewest).map(|it| it.name).collect();
     (!names.is_empty()).then(|| {
         let summary = "a rotation of the authorities is not finished".to_owned();
         let evidence = format!("the old ones are still trusted by {}", list(&names));

@@ -1,6 +1,6 @@
 //! This member's observation of itself. It is derived from the status and the metrics, like that of an etcd member.
 
-use crate::{backups, metrics, status};
+use crate::{backups, identities, metrics, status};
 use locks::Mutex;
 use member::ids::MemberId;
 use node::Handle;
@@ -48,6 +48,7 @@ fn read(handle: &Handle) -> Observation {
         setup,
         backups,
         archiver: Some(backups::archiver(handle)),
+        identities: Some(identities::observe(handle)),
         successors,
         ..now
     }

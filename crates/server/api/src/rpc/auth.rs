@@ -4,6 +4,7 @@
 
 use super::answer::{encoded, linearizable, propose, refused, status_of, wire_header};
 use super::gate::Permit;
+use super::revocations;
 use bytes::Bytes;
 use grpc::{Code, Status};
 use proto::etcdserverpb::{self as pb, InternalRaftRequest};
@@ -44,6 +45,7 @@ pub(super) async fn change_password(
 
 pub(super) async fn role_add(permit: Permit<'_>, request: pb::AuthRoleAddRequest) -> Result<Bytes, Status> {
     check_name(&request.name)?;
+    revocations::check_new_role(permit.handle(), &request.name).await?;
     submit(permit, InternalRaftRequest { auth_role_add: Some(request), ..Default::default() }).await
 }
 
@@ -64,6 +66,7 @@ pub(super) async fn user_list(permit: Permit<'_>, request: pb::AuthUserListReque
 }
 
 pub(super) async fn user_delete(permit: Permit<'_>, request: pb::AuthUserDeleteRequest) -> Result<Bytes, Status> {
+    revocations::revoke_user(permit.handle(), &request.name).await?;
     submit(permit, InternalRaftRequest { auth_user_delete: Some(request), ..Default::default() }).await
 }
 
@@ -84,6 +87,7 @@ pub(super) async fn role_list(permit: Permit<'_>, request: pb::AuthRoleListReque
 }
 
 pub(super) async fn role_delete(permit: Permit<'_>, request: pb::AuthRoleDeleteRequest) -> Result<Bytes, Status> {
+    revocations::check_deleted_role(&request.role)?;
     submit(permit, InternalRaftRequest { auth_role_delete: Some(request), ..Default::default() }).await
 }
 

@@ -30,6 +30,7 @@ mod need;
 mod queue;
 mod range_stream;
 mod reflection;
+mod revocations;
 mod rules;
 mod snapshot;
 mod streams;

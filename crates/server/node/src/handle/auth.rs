@@ -1,8 +1,12 @@
 //! Access to users and roles, tokens and password hashing.
 
-use super::Handle;
+use super::{Error, Handle};
 use auth::{Passwords, Tokens};
-use store::auth::Auth;
+use proto::etcdserverpb::{AuthRoleAddRequest, InternalRaftRequest};
+use store::Refusal;
+use store::auth::{Auth, Caller};
+use telemetry::audit;
+use tls::Holder;
 
 impl Handle {
     /// Reads the users and roles of the latest View, without cloning it.
@@ -13,6 +17,21 @@ impl Handle {
     /// Whether authentication is enabled in the latest View.
     pub fn is_auth_enabled(&self) -> bool {
         self.with_auth(Auth::is_enabled)
+    }
+
+    /// Adds a revocation to the replicated state, unless that has it.
+    ///
+    /// # Errors
+    /// If the proposal fails.
+    pub async fn revoke(&self, holder: &Holder) -> Result<(), Error> {
+        let (role, header) = (holder.revocation(), Some(Caller::root().header()));
+        let auth_role_add = Some(AuthRoleAddRequest { name: role.clone() });
+        let proposed =
+            async { self.propose(InternalRaftRequest { header, auth_role_add, ..Default::default() }).await };
+        match Box::pin(audit::unrecorded(proposed)).await {
+            Err(Error::Refused(Refusal::RoleAlreadyExist)) => Ok(()),
+            added => added.map(|_| self.audit_own_action("Certificate.Revoke", &[("role", &role)])),
+        }
     }
 
     /// Issues and resolves tokens.

@@ -63,6 +63,7 @@ pub struct Context {
     pub roster_changed: tokio::sync::watch::Sender<u64>,
     pub fatal: Fatal,
     pub tokens: Arc<Tokens>,
+    pub certificates: Arc<tls::Register>,
     pub syncs: Sender<Sync<OsFile>>,
     pub sweeps: Sender<SweepStep<OsDisk>>,
     pub indexes: Sender<IndexWriter<OsDisk>>,
@@ -332,12 +333,14 @@ impl Worker {
 }
 
 impl Context {
-    /// Logs how the users and roles of `next` differ from the published ones.
+    /// Logs how the users and roles of `next` differ from the published ones, and enforces new revocations.
     fn report_auth(&self, next: &View<OsDisk>) {
         let published = self.view.load();
         let (before, after) = (published.auth(), next.auth());
         if before.revision() != after.revision() || before.is_enabled() != after.is_enabled() {
             auth_log::log_changes(before, after);
+            let roles = before.role_changes(after).filter_map(|[_, new]| Some(&new?.name));
+            self.certificates.merge(&tls::Ledger::of_roles(roles));
         }
         if after.is_enabled() && !before.is_enabled() {
             telemetry::slow::forget_keys();
@@ -425,6 +428,7 @@ mod tests {
             roster_changed: tokio::sync::watch::channel(0).0,
             fatal: Fatal::default(),
             tokens: Arc::new(Tokens::new(&auth::Settings::default())),
+            certificates: Arc::default(),
             syncs: mpsc::channel().0,
             sweeps: mpsc::channel().0,
             indexes: mpsc::channel().0,

@@ -93,6 +93,7 @@ pub struct Queues {
 impl Wiring {
     /// Creates the shared state from the recovered state of Core and Store.
     pub fn new(options: Options, disk: OsDisk, core: &Core, view: View) -> Wiring {
+        options.settings.certificates.merge(&tls::Ledger::of_roles(view.auth().roles().map(|role| &role.name)));
         let stopping = Arc::new(AtomicBool::new(false));
         let (roster_changed, roster_changes) = watch::channel(0);
         Wiring {
@@ -182,6 +183,7 @@ impl Wiring {
             roster_changed: self.roster_changed.clone(),
             fatal: self.fatal.clone(),
             tokens: self.tokens.clone(),
+            certificates: self.options.settings.certificates.clone(),
             syncs,
             sweeps,
             indexes,

@@ -1,5 +1,6 @@
 //! This member's place in the cluster: publishing it, keeping its links in sync with the roster, and its removal.
 
+use super::initial_auth;
 use super::markers::with_marker;
 use crate::handle::Handle;
 use disk::OsDisk;
@@ -74,6 +75,7 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
             }
             // The check of a restored member lasts until here.
             handle.peers().end_first_start_check();
+            initial_auth::enable_after_restore(handle).await?;
             handle.propose(request.clone()).await
         };
         match attempt.await {
@@ -102,7 +104,8 @@ pub async fn await_missing_quorum(handle: &Handle, committed: Index) {
     let settings = handle.settings();
     let has_served = handle.view().roster().get(settings.member_id).is_some_and(|me| !me.client_urls.is_empty());
     let mut changes = handle.status_changes();
-    while is_replayed && has_served && changes.wait_for(|status| !status.has_live_leader()).await.is_ok() {
+    let may_serve = is_replayed && has_served && !initial_auth::is_pending(handle);
+    while may_serve && changes.wait_for(|status| !status.has_live_leader()).await.is_ok() {
         let found = changes.wait_for(|status| status.has_live_leader());
         match tokio::time::timeout(MISSING_QUORUM_TIMEOUTS * settings.election_timeout, found).await {
             Ok(Ok(_)) => {}

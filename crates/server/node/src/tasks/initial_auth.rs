@@ -1,4 +1,4 @@
-//! `--initial-auth`: creates the user root and enables authentication in a new cluster.
+//! `--initial-auth`: creates the user root and enables authentication in a new or restored cluster.
 //!
 //! Each step follows from the replicated state. Any number of members can therefore take them at once, and a restart
 //! continues them.
@@ -9,34 +9,56 @@ use proto::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, InternalRaftRequest,
 };
 use std::time::Duration;
-use store::auth::{Auth, Caller, ROOT};
+use store::auth::{Caller, ROOT};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns when authentication is enabled, or an operator has changed users or roles. The member must have caught up.
+/// Returns when authentication is enabled, or an operator has disabled it in this cluster. The member must have caught up.
 pub async fn enable_initial_auth(handle: &Handle) {
-    while let Some(step) = handle.with_auth(next_step) {
+    while let Some(step) = next_step(handle) {
         match handle.propose(InternalRaftRequest { header: Some(Caller::root().header()), ..step.clone() }).await {
             Ok(_) => {}
             Err(_) if handle.is_stopping() => return std::future::pending().await,
             // Another member was first.
-            Err(Error::Refused(_)) if handle.with_auth(next_step) != Some(step) => {}
+            Err(Error::Refused(_)) if next_step(handle) != Some(step) => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot enable authentication for --initial-auth yet");
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }
     }
+    if !handle.is_auth_enabled() {
+        tracing::warn!(
+            "authentication has been disabled, so every client may do everything; run `etcdctl auth enable`"
+        );
+    }
 }
 
-fn next_step(auth: &Auth) -> Option<InternalRaftRequest> {
+/// Whether authentication has yet to be enabled. If it is disabled before any member is published, that is the state of
+/// a backup, and no decision about this cluster.
+pub(super) fn is_pending(handle: &Handle) -> bool {
+    let view = handle.view();
+    let is_new = || view.roster().members().all(|member| member.client_urls.is_empty());
+    handle.settings().initial_auth && view.auth().enabled().is_none_or(|is_enabled| !is_enabled && is_new())
+}
+
+/// Enables authentication that a backup has disabled. This must precede the publication, which ends [`is_pending`].
+pub(super) async fn enable_after_restore(handle: &Handle) -> Result<(), Error> {
+    if is_pending(handle) && handle.with_auth(|auth| auth.enabled().is_some()) {
+        handle.linearizable().await?;
+        enable_initial_auth(handle).await;
+    }
+    Ok(())
+}
+
+fn next_step(handle: &Handle) -> Option<InternalRaftRequest> {
+    let view = handle.view();
+    let auth = view.auth();
     let (root, mut step) = (|| ROOT.to_owned(), InternalRaftRequest::default());
     let user = auth.user(ROOT);
     let done = [auth.role(ROOT).is_some(), user.is_some(), user.is_some_and(|user| user.roles.contains(&root()))];
-    // Each step raises the auth revision by one. So does every other change, including `auth disable`.
-    let expected = Auth::default().revision() + done.iter().filter(|is_done| **is_done).count() as u64;
     match done {
-        _ if auth.is_enabled() || auth.revision() != expected => return None,
+        _ if !is_pending(handle) => return None,
         [false, ..] => step.auth_role_add = Some(AuthRoleAddRequest { name: root() }),
         [_, false, _] => {
             let options = Some(UserAddOptions { no_password: true });

@@ -20,7 +20,9 @@ pub async fn choose(session: Session) -> Result<Session> {
     }
     let mut members = Vec::new();
     for endpoint in endpoints {
-        members.push(Session { client: session.client.to_members([endpoint])?, ..session.clone() });
+        let mut member = session.clone();
+        member.client = session.client.to_members([endpoint])?;
+        members.push(member);
     }
     let checks = members.iter().map(|it| Box::pin(async move { freshness::check(it).await.map(|()| it) }));
     if let Ok((current, _)) = select_ok(checks).await {

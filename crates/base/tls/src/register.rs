@@ -1,0 +1,149 @@
+//! A member's knowledge of the certificates at its ports. It refuses revoked ones, also on open connections.
+
+use crate::holder::{Holder, HolderKind};
+use crate::ledger::Ledger;
+use crate::presented::Presented;
+use crate::verify::Refusal;
+use futures_util::task::AtomicWaker;
+use locks::Mutex;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::Waker;
+
+/// The number of clients' certificates that are remembered. Those that expire last are dropped first.
+const CLIENTS_MAX: usize = 1024;
+
+/// Who is at the other end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remote {
+    /// A client, which must not have the certificate of a host.
+    Client,
+    /// Another member.
+    Peer,
+}
+
+/// It is shared by all listeners and outgoing connections of a member.
+#[derive(Debug, Default)]
+pub struct Register(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    ledger: Ledger,
+    connections: Vec<Weak<Admission>>,
+    /// By expiry and serial number. Each open connection has a clone of the `Arc`.
+    clients: BTreeMap<(i64, String), (Presented, Arc<()>)>,
+}
+
+/// The right of one connection to stay open.
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    holder: Option<Holder>,
+    is_revoked: AtomicBool,
+    reader: AtomicWaker,
+    _open: Arc<()>,
+}
+
+impl Admission {
+    /// Fails after a revocation, which also wakes the `reader`.
+    pub fn check(&self, reader: Option<&Waker>) -> io::Result<()> {
+        if let Some(waker) = reader.filter(|_| self.holder.is_some()) {
+            self.reader.register(waker);
+        }
+        match self.is_revoked.load(Ordering::Acquire) {
+            true => Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the remote certificate is revoked")),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Register {
+    /// The known hosts and all revocations.
+    pub fn ledger(&self) -> Ledger {
+        self.0.lock().ledger.clone()
+    }
+
+    /// Adds the entries of a ledger, and ends the connections that it revokes.
+    pub fn merge(&self, ledger: &Ledger) {
+        let mut state = self.0.lock();
+        let has_news = ledger.revocations().any(|holder| !state.ledger.is_revoked(&holder));
+        state.ledger.merge(ledger);
+        if !has_news {
+            return;
+        }
+        let open = state.connections.iter().filter_map(Weak::upgrade);
+        let revoked: Vec<_> = open.filter(|it| is_revoked(&state.ledger, it.holder.as_ref())).collect();
+        drop(state);
+        for admission in revoked {
+            admission.is_revoked.store(true, Ordering::Release);
+            admission.reader.wake();
+        }
+    }
+
+    /// The certificates with which clients have connected, each with whether a connection is open.
+    pub fn clients(&self) -> Vec<(Presented, bool)> {
+        let State { ledger, clients, .. } = &mut *self.0.lock();
+        clients.retain(|_, (it, _)| !is_revoked(ledger, it.holder.as_ref()));
+        clients.values().map(|(it, open)| (it.clone(), Arc::strong_count(open) > 1)).collect()
+    }
+
+    /// Adds a certificate of an earlier run to [`Register::clients`].
+    pub fn remember(&self, presented: Presented) {
+        self.0.lock().remember(presented);
+    }
+
+    /// Removes a certificate from [`Register::clients`], unless it has connected again meanwhile.
+    pub fn forget(&self, not_after: i64, serial: &str, connected_at: i64) {
+        let (clients, key) = (&mut self.0.lock().clients, (not_after, serial.to_owned()));
+        if clients.get(&key).is_some_and(|(known, _)| known.connected_at == connected_at) {
+            clients.remove(&key);
+        }
+    }
+
+    /// Checks a verified certificate during the handshake, so that the other side gets an alert.
+    pub(crate) fn check(&self, presented: &Presented, remote: Remote) -> Result<(), Refusal> {
+        let Some(holder) = &presented.holder else { return Ok(()) };
+        let certificate = format!("the {} {}", holder.kind, holder.name);
+        if self.0.lock().ledger.is_revoked(holder) {
+            Err(Refusal::Revoked { certificate, serial: presented.serial.clone() })
+        } else if (holder.kind, remote) == (HolderKind::Host, Remote::Client) {
+            Err(Refusal::Purpose { certificate, purpose: "client" })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Records a connection after its handshake, which has proved that the other side has the key.
+    pub(crate) fn admit(&self, presented: Presented, remote: Remote) -> Arc<Admission> {
+        let (mut state, holder) = (self.0.lock(), presented.holder.clone());
+        holder.iter().filter(|it| it.kind == HolderKind::Host).for_each(|host| state.ledger.issue(host.clone()));
+        let _open = if remote == Remote::Client { state.remember(presented) } else { Arc::default() };
+        // A revocation may have arrived since the check.
+        let is_revoked = is_revoked(&state.ledger, holder.as_ref()).into();
+        let admission = Arc::new(Admission { holder, is_revoked, _open, ..Admission::default() });
+        if state.connections.len() == state.connections.capacity() {
+            state.connections.retain(|connection| connection.strong_count() > 0);
+            let open = state.connections.len();
+            state.connections.reserve(open);
+        }
+        state.connections.push(Arc::downgrade(&admission));
+        admission
+    }
+}
+
+impl State {
+    fn remember(&mut self, presented: Presented) -> Arc<()> {
+        let key = (presented.not_after, presented.serial.clone());
+        let open = self.clients.get(&key).map(|(_, open)| open.clone()).unwrap_or_default();
+        self.clients.insert(key, (presented, open.clone()));
+        if self.clients.len() > CLIENTS_MAX {
+            self.clients.pop_last();
+        }
+        open
+    }
+}
+
+fn is_revoked(ledger: &Ledger, holder: Option<&Holder>) -> bool {
+    holder.is_some_and(|holder| ledger.is_revoked(holder))
+}

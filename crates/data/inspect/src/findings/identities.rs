@@ -1,0 +1,103 @@
+//! Findings about the certificates of clients, and about the hosts of `etcdutl cluster`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proto::quoratepb::finding::Severity::{Critical, Warning};
+use proto::quoratepb::{ClientCertificate, Finding, Identities, MemberSurvey};
+use syntax::shell_word;
+
+use super::cluster::{Cluster, finding};
+use super::machines::{CERTIFICATE_CRITICAL_SECONDS, CERTIFICATE_WARNING_SECONDS};
+use crate::words::{duration, list};
+
+/// What a member has told about the holders of certificates.
+pub fn identities_of(member: &MemberSurvey) -> Option<&Identities> {
+    member.observation.as_ref()?.identities.as_ref()
+}
+
+/// Whether the client of `old` has evidently got the certificate `new`.
+pub fn replaces(new: &ClientCertificate, old: &ClientCertificate) -> bool {
+    !old.is_open
+        && new.connected_at > old.connected_at
+        && new.not_before >= old.not_before
+        && new.user == old.user
+        && new.serial != old.serial
+}
+
+/// The certificates that clients still use. One occurs once for each member that has seen it.
+pub fn used_certificates(members: &[MemberSurvey]) -> Vec<&ClientCertificate> {
+    let all: Vec<_> = members.iter().filter_map(identities_of).flat_map(|it| &it.clients).collect();
+    all.iter().copied().filter(|old| !all.iter().any(|new| replaces(new, old))).collect()
+}
+
+pub(super) fn client_certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let Some((_, period)) = cluster.periods().next() else { return Vec::new() };
+    let mut used = used_certificates(cluster.members);
+    used.sort_by_key(|it| (it.not_after, !it.is_open));
+    let earliest: BTreeMap<_, _> = used.into_iter().rev().map(|it| (&it.user, it)).collect();
+    let of = |it: &ClientCertificate| {
+        let left = it.not_after as f64 - period.now.time;
+        let (verb, when) = match left {
+            ..0.0 => ("has expired", format!("expired {} ago", duration(-left))),
+            ..CERTIFICATE_WARNING_SECONDS => ("expires soon", format!("expires in {}", duration(left))),
+            _ => return None,
+        };
+        let severity = if it.is_open && left < CERTIFICATE_CRITICAL_SECONDS { Critical } else { Warning };
+        let holder =
+            if it.user.is_empty() { "a client".to_owned() } else { format!("the user {}", it.user.escape_debug()) };
+        let connection = if it.is_open { "an open connection" } else { "its latest connection" };
+        let evidence = format!("that of {connection} has the serial number {}, and {when}", it.serial);
+        let next = match it.is_generated {
+            true => ("Run this, give the client its new files, and let it connect again", "etcdutl cluster renew"),
+            false => (
+                "Give the client a new one, and let it connect again. Check the new date",
+                "openssl x509 -noout -serial -enddate -in FILE",
+            ),
+        };
+        Some(finding("client-certificate", severity, format!("the certificate of {holder} {verb}"), evidence, next))
+    };
+    earliest.into_values().filter_map(of).collect()
+}
+
+pub(super) fn missing_names(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let of = |member: &MemberSurvey| {
+        let names = Some(&identities_of(member)?.missing_names).filter(|names| !names.is_empty())?;
+        let summary = format!("the certificates of {} lack a name", member.name);
+        let evidence = format!("its URLs have {}, for which its authority may not sign", list(names));
+        let command = format!("etcdutl cluster renew FOLDER --add-name {}", shell_word(&names.join(",")));
+        let advice = "Run this for its folder, and copy the files in FOLDER/authority to its host";
+        Some(finding("certificate", Warning, summary, evidence, (advice, &command)))
+    };
+    cluster.members.iter().filter_map(of).collect()
+}
+
+pub(super) fn unrevoked_hosts(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let name = |holder: &String| holder.split('/').nth(1).map(str::to_owned);
+    let mut hosts: BTreeSet<_> =
+        cluster.members.iter().filter_map(identities_of).flat_map(|it| &it.hosts).filter_map(name).collect();
+    for member in cluster.members {
+        let own = identities_of(member).and_then(|it| name(&it.host));
+        // A member that has not told its name may run on any of the hosts.
+        if !hosts.remove(own.as_ref().unwrap_or(&member.name)) && member.observation.is_none() {
+            return Vec::new();
+        }
+    }
+    let of = |name: String| {
+        let (summary, command) =
+            (format!("the host {name} is not revoked"), format!("etcdutl cluster remove-member {}", shell_word(&name)));
+        let evidence = "it has no member, but its files still give access to all keys at the peer ports".to_owned();
+        finding("unrevoked-host", Warning, summary, evidence, ("Unless it is about to join again, run", &command))
+    };
+    hosts.into_iter().filter(|_| cluster.has_list).map(of).collect()
+}
+
+pub(super) fn shared_keys(members: &[MemberSurvey]) -> Option<Finding> {
+    let shares = |member: &&MemberSurvey| identities_of(member).is_some_and(|it| it.has_shared_keys);
+    let names: Vec<&str> = members.iter().filter(shares).map(|member| member.name.as_str()).collect();
+    (!names.is_empty()).then(|| {
+        let summary = "hosts have the keys of the authorities, and can make themselves root".to_owned();
+        let evidence = format!("such authorities are used by {}. A removed host cannot be revoked", list(&names));
+        let advice = "A rotation ends that, if each host gets the files of its own folder";
+        finding("shared-keys", Warning, summary, evidence, (advice, "etcdutl cluster rotate"))
+    })
+}
