@@ -9,7 +9,7 @@ use proto::authpb::permission::Type;
 use proto::etcdserverpb::Member;
 use quorate_client::{Client, ErrorKind};
 use syntax::hex;
-use tls::HolderKind;
+use tls::{HOLDER_ROLE, HolderKind};
 
 use crate::admin::{Admin, LIFETIME_DEFAULT, ROOT_USER};
 use crate::error::{Error, Result, Warn, Warning};
@@ -151,6 +151,9 @@ pub async fn add_client(
         Permission { perm_type: kind.into(), key, range_end }
     });
     grant(client, user, password.as_deref(), permission).await?;
+    if exists && user != ROOT_USER && admin.may_have_issued(&holder)? {
+        warn(Warning::EarlierCertificates(user.clone()));
+    }
     if !client.auth_status().await?.enabled {
         warn(Warning::AuthDisabled);
     }
@@ -176,7 +179,9 @@ async fn grant(client: &Client, user: &str, password: Option<&str>, permission: 
     let roles = unless(client.user_get(user).await, ErrorKind::UserNotFound)?.map(|found| found.roles);
     let permissions = unless(client.role_get(role).await, ErrorKind::RoleNotFound)?.map(|found| found.perm);
     let is_other = |granted: &Permission| permission.as_ref().is_some_and(|wanted| wanted != granted);
-    if roles.iter().flatten().any(|granted| granted != role) || permissions.iter().flatten().any(is_other) {
+    if roles.iter().flatten().any(|granted| granted != role && granted != HOLDER_ROLE)
+        || permissions.iter().flatten().any(is_other)
+    {
         return Err(Error::OtherPermissions(user.to_owned()));
     }
     if permissions.is_none() {
@@ -191,6 +196,10 @@ async fn grant(client: &Client, user: &str, password: Option<&str>, permission: 
             Some(password) => client.user_add(user, password).await?,
             None => client.user_add_without_password(user).await?,
         };
+    }
+    if password.is_some() {
+        unless(client.role_add(HOLDER_ROLE).await, ErrorKind::RoleExists)?;
+        client.user_grant_role(user, HOLDER_ROLE).await?;
     }
     client.user_grant_role(user, role).await?;
     Ok(())

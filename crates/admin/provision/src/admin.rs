@@ -2,11 +2,11 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tls::{Holder, Issuer, LEDGER_FILE, Ledger, Pair};
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::settings::Settings;
 
@@ -134,13 +134,21 @@ impl Admin {
 
     /// Whether the hosts have got the key of a current authority.
     pub(crate) fn has_shared_keys(&self) -> Result<bool> {
-        Ok(self.issuer("peer")?.is_shared() || self.issuer("client")?.is_shared())
+        Ok(are_shared(&[self.issuer("peer")?], &[self.issuer("client")?]))
     }
 
     /// The same, also during the rotation that ends this.
     pub(crate) fn trusts_shared_keys(&self) -> Result<bool> {
-        Ok(self.has_shared_keys()?
-            || self.retiring("peer")?.iter().chain(&self.retiring("client")?).any(Issuer::is_shared))
+        Ok(self.has_shared_keys()? || are_shared(&self.retiring("peer")?, &self.retiring("client")?))
+    }
+
+    /// Warns if a renewal cannot end the warnings about an expiry.
+    pub(crate) fn warn_of_end(&self, warn: Warn<'_>) -> Result<()> {
+        let left = self.issuer("client")?.not_after().duration_since(SystemTime::now()).unwrap_or_default();
+        if left.as_secs_f64() < inspect::CERTIFICATE_WARNING_SECONDS {
+            warn(Warning::AuthorityEnds(left));
+        }
+        Ok(())
     }
 
     pub(crate) fn ledger(&self) -> Result<Ledger> {
@@ -189,6 +197,11 @@ impl Admin {
     pub(crate) fn copy_authorities(&self, folder: &Path) -> Result<()> {
         SIDES.into_iter().try_for_each(|side| write_authority(folder, side, &self.issuer(side)?, &self.trusted(side)?))
     }
+}
+
+/// Only folders with shared keys can have a peer authority that was put there by hand.
+fn are_shared(peer: &[Issuer], client: &[Issuer]) -> bool {
+    peer.iter().chain(client).any(Issuer::is_shared) || !peer.iter().all(Issuer::is_generated)
 }
 
 /// The trusted authorities are replaced first. After an interruption, the old issuer shows the step as not taken.

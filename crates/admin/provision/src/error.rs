@@ -1,9 +1,10 @@
 //! The errors and warnings of this crate.
 
 use std::path::PathBuf;
+use std::time::Duration;
 use std::{fmt, io};
 
-use inspect::words::list;
+use inspect::words::{duration, list};
 use quorate_client::Trouble;
 use syntax::go::system_error;
 
@@ -42,7 +43,7 @@ pub enum Error {
     /// This folder was to be created, but has entries.
     #[error(
         "{} exists and is not empty; nothing is overwritten. Give another --output, or delete it if an interrupted \
-         command has left it",
+         command or a removal has left it",
         .0.display()
     )]
     NotEmpty(PathBuf),
@@ -197,6 +198,18 @@ pub enum Warning {
     RemovalsUnknown,
     /// These members know no revocations.
     NotEnforced(Vec<String>),
+    /// This member has not answered, and may lack the revocation.
+    NotReached(String),
+    /// The application to remove has no user.
+    NoUser(String),
+    /// This user had a folder already.
+    EarlierCertificates(String),
+    /// The restored cluster lacks the user of a copied folder.
+    UserNotRestored(String),
+    /// The authority for clients has only this time left.
+    AuthorityEnds(Duration),
+    /// Old files of this side, `peer` or `client`, do not accept the new authority.
+    NotTrusted(String),
     /// The hosts can still issue any certificate.
     SharedKeys,
     /// This folder has the keys of the authorities, and so no list of names.
@@ -241,6 +254,26 @@ impl fmt::Display for Warning {
             ),
             Warning::NotEnforced(names) => {
                 write!(out, "etcd or an older Quorate runs on {}, and accepts revoked certificates", list(names))
+            }
+            Warning::NotReached(name) => {
+                write!(out, "{name} does not answer. It accepts the revoked certificates until it has caught up")
+            }
+            Warning::NoUser(user) => write!(out, "there was no user {user}; check the name with `etcdctl user list`"),
+            Warning::EarlierCertificates(user) => write!(
+                out,
+                "the earlier certificates of {user} stay valid. To end them, run `remove-client` before `add-client`"
+            ),
+            Warning::UserNotRestored(user) => write!(
+                out,
+                "the restored cluster lacks the user {user}. Delete its new folder, and run `add-client` again"
+            ),
+            Warning::AuthorityEnds(left) => write!(
+                out,
+                "the authority expires in {}, and no certificate lasts longer. Replace it with `etcdutl cluster rotate`",
+                duration(left.as_secs_f64())
+            ),
+            Warning::NotTrusted(side) => {
+                write!(out, "{side}s that trust only the old authority cannot connect to a host with the new files")
             }
             Warning::SharedKeys => out.write_str(
                 "hosts can issue any certificate until `etcdutl cluster rotate` is finished and they have its files",

@@ -39,7 +39,7 @@ impl Folder {
 pub fn recognise(admin: &Admin, running: Option<&Running>, path: &Path) -> Result<Folder> {
     let client = |path: &Path, holder| Folder { path: path.to_owned(), holder, names: Names::new(), settings: None };
     let skipped = |reason| Error::Skipped(path.to_owned(), reason);
-    if fs::canonicalize(path).is_ok_and(|path| path == admin.path) {
+    if fs::canonicalize(path).map_err(files::failed("open the folder", path))? == admin.path {
         return Ok(client(&admin.path, issue::operator()));
     }
     let proof =

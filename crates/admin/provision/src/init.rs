@@ -30,6 +30,7 @@ pub fn init(
     files::create_folder(output, || {
         let endpoints: Vec<String> = hosts.iter().map(Host::client_url).collect();
         let admin = Admin::create(output.join("admin"), &common, authority)?;
+        admin.warn_of_end(warn)?;
         issue::write_client(&admin, &admin.path, &issue::operator(), &endpoints, None)?;
         admin.record(|ledger| hosts.iter().for_each(|host| ledger.issue(issue::host(ledger, &host.name))))?;
         hosts.iter().zip(&folders).try_for_each(|(host, folder)| {

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use proto::etcdserverpb::Member;
 use quorate_client::ErrorKind;
 use tls::{Holder, HolderKind};
 
@@ -23,7 +22,11 @@ pub async fn remove_client(admin: &Admin, user: &str, warn: Warn<'_>) -> Result<
     let running = Running::connect(admin).await?;
     let (Running { client, users, .. }, ledger) = (&running, admin.ledger()?);
     let holder = ledger.current(HolderKind::Client, user);
-    if users.iter().flatten().any(|it| it == user) || admin.may_have_issued(&holder)? {
+    let exists = users.iter().flatten().any(|it| it == user);
+    if exists || admin.may_have_issued(&holder)? {
+        if !exists {
+            warn(Warning::NoUser(user.to_owned()));
+        }
         admin.record(|ledger| ledger.revoke(holder))?;
     } else if holder.generation == 0 {
         return Err(Error::Argument(format!("there is no application {user}; `etcdctl user list` has the names")));
@@ -48,10 +51,13 @@ pub async fn remove_member(admin: &Admin, name: &str, warn: Warn<'_>) -> Result<
         return Err(Error::SharedKeys);
     }
     let mut running = Running::connect(admin).await?;
-    let is_listed = |it: &&Member| it.name == name || running.host_of(it).is_some_and(|host| host.name == name);
-    for member in running.members.iter().filter(is_listed) {
-        if let Some(host) = running.host_of(member).filter(|host| !member.name.is_empty() && host.name != member.name) {
-            return Err(Error::OtherName { id: member.id, member: member.name.clone(), host: host.name });
+    // A member that was renamed may be down, and two may have the files of one host.
+    let told = running.members.iter().filter_map(|member| Some((member, running.host_of(member)?.name)));
+    let hosts = Vec::from_iter(admin.ledger()?.valid(HolderKind::Host));
+    let found = hosts.into_iter().filter_map(|host| Some((running.member_on(admin, &host.name)?, host.name)));
+    for (member, host) in told.chain(found) {
+        if !member.name.is_empty() && host != member.name && (host == name || member.name == name) {
+            return Err(Error::OtherName { id: member.id, member: member.name.clone(), host });
         }
     }
     let member = running.member_on(admin, name).cloned();
@@ -102,6 +108,8 @@ fn warn_of_gaps(admin: &Admin, running: &Running, warn: Warn<'_>) -> Result<()> 
         .filter(|names| !names.is_empty())
         .map(Warning::NotEnforced)
         .for_each(warn);
+    let down = running.members.iter().filter(|it| !it.name.is_empty() && running.is_down(it));
+    down.map(|member| Warning::NotReached(member.name.clone())).for_each(warn);
     let shares = running.survey.iter().filter_map(inspect::identities_of).any(|it| it.has_shared_keys);
     if shares || admin.trusts_shared_keys()? {
         warn(Warning::SharedKeys);

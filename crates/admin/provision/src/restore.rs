@@ -6,10 +6,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use archive::read::Restored;
 use archive::{Credentials, Retain};
-use tls::{HolderKind, LEDGER_FILE, Ledger};
+use tls::{HolderKind, Issuer, LEDGER_FILE, Ledger};
 
-use crate::admin::{Admin, LIFETIME_DEFAULT, endpoints, set_endpoints};
-use crate::error::{Error, Result, Warn, Warning};
+use crate::admin::{Admin, LIFETIME_DEFAULT, authority_name, endpoints, issuer_file, set_endpoints, write_authority};
+use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::folders::{self, Folder};
 use crate::host::Host;
@@ -152,7 +152,10 @@ impl<'a> Layout<'a> {
     pub fn write(&self, backup: &Backup<'_>, snapshot: &Path, warn: Warn<'_>) -> Result<(Vec<PathBuf>, i64)> {
         let revision = first_revision(backup.state.highest_revision, SystemTime::now())?;
         files::create_folder(self.output, || {
-            let admin = self.write_clients(backup)?;
+            let admin = self.write_admin(backup)?;
+            let (ledger, mut users) = (admin.ledger()?, Vec::new());
+            let clients = ledger.revocations().filter(|it| it.kind == HolderKind::Client);
+            let removed: Vec<_> = clients.map(|it| (it.name.clone(), it.revocation())).collect();
             let common = admin.common()?;
             let texts =
                 self.hosts.iter().map(|host| self.configuration(host, common.text())).collect::<Result<Vec<_>>>()?;
@@ -165,7 +168,7 @@ impl<'a> Layout<'a> {
             let write = |(host, text): (&Host, &Settings)| {
                 let folder = self.output.join(&host.name);
                 files::create_directory(&folder)?;
-                let data = offline::restore(&offline::Restore {
+                let flags = offline::Restore {
                     snapshot: snapshot.to_owned(),
                     data_dir: folder.join("data"),
                     wal_dir: None,
@@ -176,7 +179,9 @@ impl<'a> Layout<'a> {
                     skip_hash_check: false,
                     bump_revision: revision.abs_diff(backup.state.point.revision),
                     lock_timeout: None,
-                })?;
+                };
+                let data = offline::restore_without(&flags, &removed)?;
+                users = data.users;
                 files::write(&folder.join("data").join(offline::RESTORED), "", SECRET)?;
                 // With the state `existing`, a folder that has lost its data cannot begin an empty cluster.
                 let settings = texts::joining(restored(text.clone(), backup)?, &initial_cluster)?;
@@ -191,12 +196,12 @@ impl<'a> Layout<'a> {
                 }
                 Ok(folder)
             };
-            Ok((self.hosts.iter().zip(&texts).map(write).collect::<Result<_>>()?, revision))
+            let folders = self.hosts.iter().zip(&texts).map(write).collect::<Result<_>>()?;
+            self.copy_clients(&admin, &users, warn).map(|()| (folders, revision))
         })
     }
 
-    /// Writes the admin folder, and those of the applications.
-    fn write_clients(&self, backup: &Backup<'_>) -> Result<Admin> {
+    fn write_admin(&self, backup: &Backup<'_>) -> Result<Admin> {
         let (path, urls) = (self.output.join("admin"), self.hosts.iter().map(Host::client_url).collect::<Vec<_>>());
         let Some(old) = self.admin else {
             let common = texts::common(&backup.token, LIFETIME_DEFAULT, backup.archive.as_deref());
@@ -214,7 +219,27 @@ impl<'a> Layout<'a> {
         let admin = Admin::open(&path)?;
         issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None)?;
         admin.record(|ledger| self.add_revocations(ledger))?;
-        for Folder { path, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
+        // The old hosts and those of a rehearsal must not reach each other's peer ports. With shared keys, a rotation
+        // is needed for that.
+        if !admin.has_shared_keys()? {
+            let issuer = Issuer::generate(&issuer_file(&path, "peer"), &authority_name("peer"), None)?;
+            write_authority(&path, "peer", &issuer, &issuer.added_to(b""))?;
+            admin.record(Ledger::forget_hosts)?;
+        }
+        Ok(admin)
+    }
+
+    /// Copies the folders of the applications. `users` are those of the restored cluster.
+    fn copy_clients(&self, admin: &Admin, users: &[Vec<u8>], warn: Warn<'_>) -> Result<()> {
+        let Some(old) = self.admin else { return Ok(()) };
+        let (urls, ledger) = (admin.endpoints()?, admin.ledger()?);
+        for Folder { path, holder, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
+            if ledger.is_revoked(holder) {
+                warn(Warning::Skipped(path.clone(), Skip::Revoked(holder.clone())));
+                continue;
+            } else if !users.iter().any(|user| user == holder.name.as_bytes()) {
+                warn(Warning::UserNotRestored(holder.name.clone()));
+            }
             let folder = self.output.join(path.file_name().unwrap_or_default());
             if folder.exists() || self.hosts.iter().any(|host| folder.ends_with(&host.name)) {
                 return Err(Error::Argument(format!("{} is the folder of an application; rename it", path.display())));
@@ -225,7 +250,7 @@ impl<'a> Layout<'a> {
                 set_endpoints(&folder, &urls)?;
             }
         }
-        Ok(admin)
+        Ok(())
     }
 
     /// The old folder of the same host.
@@ -245,17 +270,6 @@ impl<'a> Layout<'a> {
         let hosts = self.folders.iter().filter(|folder| !folder.is_client());
         for known in hosts.flat_map(|folder| Ledger::read(&folder.path.join("tls").join(LEDGER_FILE))) {
             known.revocations().filter(|it| it.kind == HolderKind::Client).for_each(|it| ledger.revoke(it));
-        }
-        // An old machine could not be revoked later without the new one of its name.
-        let stays = |host: &Host| {
-            let configured = self.own(host).and_then(|it| it.settings.as_ref()).map(|it| peer_urls(it).to_owned());
-            let urls = configured.or_else(|| issue::peer_url(self.admin?, &host.name));
-            urls.is_some_and(|urls| urls.contains(&host.peer_url()))
-        };
-        for old in Vec::from_iter(ledger.valid(HolderKind::Host)) {
-            if !self.hosts.iter().any(|host| host.name == old.name && stays(host)) {
-                ledger.revoke(old);
-            }
         }
     }
 

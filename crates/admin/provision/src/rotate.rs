@@ -21,7 +21,7 @@ use proto::quoratepb::{ClientCertificate, MemberSurvey, SurveyRequest};
 use tls::{Issuer, authority_ids};
 
 use crate::admin::{
-    Admin, LIFETIME_DEFAULT, SIDES, authority_name, issuer_file, pair, read_authority, write_authority,
+    Admin, LIFETIME_DEFAULT, ROOT_USER, SIDES, authority_name, issuer_file, pair, read_authority, write_authority,
 };
 use crate::error::{Error, Result, Warn, Warning, troubles};
 use crate::folders::{self, Folder};
@@ -99,8 +99,10 @@ pub async fn rotate(
             let older = running.as_ref().map(Running::older_members).unwrap_or_default();
             if !older.is_empty() && checks != Checks::Skipped {
                 return Err(Error::OlderMembers(older));
+            } else if checks != Checks::Skipped && has_other_rotation(admin, running.as_ref())? {
+                return Err(Error::Outdated(admin.path.clone()));
             }
-            begin(admin, given, &folders, checks).map(|()| Rotation::Begun)?
+            begin(admin, given, &folders, checks, warn).map(|()| Rotation::Begun)?
         }
         Step::Finish if is_in_progress => {
             let survey = match checks {
@@ -120,15 +122,25 @@ pub async fn rotate(
     Ok((rotation, update::renew_folders(admin, folders, running.as_ref(), &Changes::default(), warn)?))
 }
 
+/// Whether another copy of the admin folder has begun a rotation.
+fn has_other_rotation(admin: &Admin, running: Option<&Running>) -> Result<bool> {
+    let mut known = authority_ids(admin.trusted("client")?.as_bytes());
+    known.extend(admin.previous("client").iter().map(Issuer::id));
+    let observed = running.iter().flat_map(|it| &it.survey).filter_map(|it| it.observation.as_ref());
+    let rotating = observed.filter(|it| it.is_rotating).filter_map(|it| it.identities.as_ref());
+    Ok(rotating.flat_map(|it| &it.client_authorities).any(|id| !known.contains(id)))
+}
+
 fn is_rotating(admin: &Admin, side: &str) -> Result<bool> {
     Ok(admin.issuer(side)?.has_predecessor() || !admin.retiring(side)?.is_empty())
 }
 
-fn begin(admin: &Admin, mut given: Option<Issuer>, folders: &[Folder], checks: Checks) -> Result<()> {
+fn begin(admin: &Admin, mut given: Option<Issuer>, folders: &[Folder], checks: Checks, warn: Warn<'_>) -> Result<()> {
     let mut successors = Vec::new();
     for side in SIDES {
         if !is_rotating(admin, side)? {
-            successors.push((side, successor(admin, side, given.take_if(|_| side == "client"), folders, checks)?));
+            successors
+                .push((side, successor(admin, side, given.take_if(|_| side == "client"), folders, checks, warn)?));
         }
     }
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -140,8 +152,16 @@ fn begin(admin: &Admin, mut given: Option<Issuer>, folders: &[Folder], checks: C
 }
 
 /// The next authority, if both steps can be taken with it.
-fn successor(admin: &Admin, side: &str, given: Option<Issuer>, folders: &[Folder], checks: Checks) -> Result<Issuer> {
+fn successor(
+    admin: &Admin,
+    side: &str,
+    given: Option<Issuer>,
+    folders: &[Folder],
+    checks: Checks,
+    warn: Warn<'_>,
+) -> Result<Issuer> {
     let old = admin.issuer(side)?;
+    let generate = |old| Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), old);
     let new = match given {
         Some(new) => new,
         None if side == "client" && !old.is_generated() && checks != Checks::Skipped => {
@@ -149,24 +169,31 @@ fn successor(admin: &Admin, side: &str, given: Option<Issuer>, folders: &[Folder
                 "the cluster has your own authority. Give its successor with --authority, or let --force generate one";
             return Err(Error::NotRotated(reason.to_owned()));
         }
-        None => Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), Some(&old))?,
+        None => generate(Some(&old))?,
     };
     if admin.previous(side).iter().chain([&old]).any(|it| it.is_trusted(new.added_to(b"").as_bytes())) {
         let reason = "old certificates would be valid for the new authority. It needs a new key, and must not be above an old one";
         return Err(Error::NotRotated(reason.to_owned()));
     }
     let trusted = if side == "client" { admin.trusted_by_clients()? } else { admin.trusted(side)? };
+    let mut refusal = None;
     for Folder { holder, names, .. } in folders.iter().filter(|folder| !folder.is_client()) {
         let issuer = issue::host_issuer(admin, &new, side, holder, names, LIFETIME_DEFAULT);
         let issuer = issuer.map_err(|error| Error::NotRotated(error.to_string()))?;
-        if let (Err(error), false) = (issuer.check_trusted(&trusted), checks == Checks::Skipped) {
-            return Err(Error::NotRotated(format!(
-                "{side}s would not trust the new authority ({error}). Add its root to their trusted authorities, and \
-                 then use --force"
-            )));
+        refusal = refusal.or(issuer.check_trusted(&trusted).err());
+    }
+    match refusal {
+        None => Ok(new),
+        Some(error) if checks != Checks::Skipped => Err(Error::NotRotated(format!(
+            "{side}s would not trust the new authority ({error}). Add its root to their trusted authorities, and then \
+             use --force"
+        ))),
+        Some(_) => {
+            warn(Warning::NotTrusted(side.to_owned()));
+            // A cross-certificate that is not valid would lock the operator out.
+            Ok(if new.has_predecessor() { generate(None)? } else { new })
         }
     }
-    Ok(new)
 }
 
 fn finish(admin: &Admin) -> Result<()> {
@@ -189,7 +216,11 @@ fn old_clients(admin: &Admin, survey: &[MemberSurvey]) -> Result<Vec<String>> {
         [admin.trusted("client")?, finished(admin, "client")?.1].map(|it| authority_ids(it.as_bytes()));
     let own = pair(&admin.path).read().map(|(_, info)| info.serial).unwrap_or_default();
     let is_ended = |it: &&ClientCertificate| {
-        before.contains(&it.anchor) && !after.contains(&it.anchor) && !after.contains(&it.issuer) && it.serial != own
+        before.contains(&it.anchor)
+            && !after.contains(&it.anchor)
+            && !after.contains(&it.issuer)
+            && it.serial != own
+            && (it.is_open || it.user != ROOT_USER)
     };
     let name = |it: &ClientCertificate| {
         let user = if it.user.is_empty() { &it.serial } else { &it.user };
@@ -230,16 +261,21 @@ async fn check_member(
     let problem = |reason: &dyn std::fmt::Display| format!("{} ({reason})", member.name);
     let client =
         running::client(admin, update::client_urls(member), trusted.to_owned()).map_err(|error| problem(&error))?;
-    // Without a cross-certificate, the metric does not know the generations of an authority.
-    let is_new = |line: &str| line.ends_with(" 1") || (!authority.has_predecessor() && line.contains("/client-"));
+
     let (peer_is_new, mut reason) = (admin.issuer("peer").is_ok_and(|it| it.has_predecessor()), String::new());
     for _ in 0..CHECKS_MAX {
         // Unlike a page, a call is repeated until the member has issued its certificate.
         let surveyed = running::survey(&client, SurveyRequest { local: true, ..SurveyRequest::default() }).await;
-        let survey = surveyed
-            .map_err(|error| troubles(&error).first().map_or_else(|| problem(&error), |it| problem(&it.reason)))?;
+        let survey = surveyed.map_err(|error| match troubles(&error).first() {
+            Some(it) if running::is_unknown_authority(it) => problem(&"its certificate is from the old one"),
+            Some(it) => problem(&it.reason),
+            None => problem(&error),
+        })?;
         let lacks_trust =
             survey.iter().filter_map(inspect::identities_of).any(|it| !it.client_authorities.contains(&authority.id()));
+        // The metric does not know the generations of a company's authority, but an older member has nothing else.
+        let has_told = survey.iter().any(|it| inspect::identities_of(it).is_some());
+        let is_new = |line: &str| line.ends_with(" 1") || (has_told && line.contains("/client-"));
         let is_complete =
             |page: &str| !peer_is_new || page.lines().filter(|it| it.starts_with(ROTATION_METRIC)).all(is_new);
         reason = match client.metrics().await {

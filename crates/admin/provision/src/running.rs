@@ -69,8 +69,16 @@ impl Running {
     }
 
     async fn with_quorum(admin: &Admin, client: Client, members: Vec<Member>) -> Result<Running> {
-        let (users, survey) = (Some(client.user_list().await?.users), survey(&client, SurveyRequest::default()).await?);
-        let running = Running { client, members, users, survey };
+        let (users, mut surveyed) =
+            (Some(client.user_list().await?.users), survey(&client, SurveyRequest::default()).await?);
+        // An older member drops what it does not know from the answers of the others.
+        for url in admin.endpoints()? {
+            if surveyed.iter().all(|it| inspect::identities_of(it).is_none()) {
+                let other = client.at(&url)?.with_timeout(Some(SHORT_TIMEOUT));
+                surveyed = survey(&other, SurveyRequest::default()).await.unwrap_or(surveyed);
+            }
+        }
+        let running = Running { client, members, users, survey: surveyed };
         running.exchange_revocations(admin).await.map(|()| running)
     }
 
@@ -101,16 +109,23 @@ impl Running {
         let url = issue::peer_url(admin, host);
         let is_there = |it: &&Member| match self.host_of(it) {
             Some(own) => own.name == host,
-            None => it.name.is_empty() && url.as_ref().is_some_and(|url| it.peer_urls.contains(url)),
+            None => {
+                (it.name.is_empty() || !issue::host_copy(admin, &it.name).exists())
+                    && url.as_ref().is_some_and(|url| it.peer_urls.contains(url))
+            }
         };
         self.members.iter().find(|it| it.name == host).or_else(|| self.members.iter().find(is_there))
     }
 
+    /// Whether a member has not answered the survey.
+    pub fn is_down(&self, member: &Member) -> bool {
+        self.survey.iter().any(|it| it.id == member.id && !it.error.is_empty())
+    }
+
     /// The names of the members that run, and know no revocations.
     pub fn older_members(&self) -> Vec<String> {
-        let is_down = |member: &Member| self.survey.iter().any(|it| it.id == member.id && !it.error.is_empty());
         let older =
-            self.members.iter().filter(|it| !it.name.is_empty() && !is_down(it) && self.identities(it).is_none());
+            self.members.iter().filter(|it| !it.name.is_empty() && !self.is_down(it) && self.identities(it).is_none());
         older.map(|member| member.name.clone()).collect()
     }
 }
@@ -157,7 +172,7 @@ fn root_client(admin: &Admin) -> Result<Client> {
 }
 
 /// Whether no trusted authority has signed the certificate of the endpoint.
-fn is_unknown_authority(trouble: &Trouble) -> bool {
+pub fn is_unknown_authority(trouble: &Trouble) -> bool {
     matches!(
         trouble.source().and_then(|source| source.downcast_ref::<HandshakeError>()),
         Some(HandshakeError::Refused(

@@ -68,6 +68,7 @@ auto-promote-learners: true
 #archive-args: [--retain=30d]
 
 #audit-log: audit.log
+#audit-read-prefixes: /secrets/
 #enable-log-rotation: true
 "
     )

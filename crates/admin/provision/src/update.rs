@@ -83,6 +83,7 @@ pub fn renew_folders(
     if running.is_none_or(|it| it.users.is_none()) && folders.iter().any(|it| it.path != admin.path) {
         warn(Warning::RemovalsUnknown);
     }
+    admin.warn_of_end(warn)?;
     let mut renewed = Renewed { folders: Vec::new(), has_current_members: running.is_some() };
     for folder in folders {
         let renewal = if folder.is_client() {

@@ -14,6 +14,15 @@ const SERIAL_NUMBER: [u64; 4] = [2, 5, 4, 5];
 /// The limit of a name in a subject (RFC 5280, appendix A).
 const NAME_BYTES_MAX: usize = 64;
 
+/// Who is at the other end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remote {
+    /// A client, which must not have the certificate of a host.
+    Client,
+    /// Another member.
+    Peer,
+}
+
 /// What a holder is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HolderKind {

@@ -7,6 +7,7 @@
 mod hosts;
 mod parameters;
 mod rotation;
+mod signing;
 
 pub use hosts::{LOOPBACK, host_name, is_below};
 pub(crate) use parameters::{authority_parameters, leaf_parameters};
@@ -20,7 +21,7 @@ use crate::replace::{directory, write_pair};
 use crate::setup_error::SetupError;
 use crate::verify::{self, CertificateInfo, Refusal, Roots, Usage};
 use aws_lc_rs::digest::{SHA256, digest};
-use parameters::{SKEW, signer_parameters};
+use parameters::{SKEW, limits_subjects, signer_parameters};
 use rcgen::{DnType, ExtendedKeyUsagePurpose, KeyPair, PublicKeyData};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::collections::BTreeSet;
@@ -90,7 +91,7 @@ impl Issuer {
         let mut chain = vec![parameters.self_signed(&key).map_err(SetupError::generate)?.der().clone()];
         if let Some(predecessor) = predecessor {
             parameters.use_authority_key_identifier_extension = true;
-            chain.push(parameters.signed_by(&key, &predecessor.signer).map_err(SetupError::generate)?.der().clone());
+            chain.push(predecessor.certify(&parameters, &key)?);
             chain.extend(predecessor.links());
         }
         Ok(Issuer { path: path.to_owned(), chain, signer: rcgen::Issuer::new(parameters, key) })
@@ -116,8 +117,7 @@ impl Issuer {
         let is_for_host = Holder::of(&chain[0]).is_some_and(|holder| holder.kind == HolderKind::Host);
         let own = parsed(&chain[0]).filter(|own| own.is_ca() || is_for_host);
         let own = own.ok_or_else(|| invalid(&"its first certificate is not that of an authority (CA:TRUE)"))?;
-        let parameters =
-            signer_parameters(&own).ok_or_else(|| invalid(&"the encoding of its name is not supported"))?;
+        let parameters = signer_parameters(&own);
         Ok(Issuer { path: path.to_owned(), signer: rcgen::Issuer::new(parameters, key), chain })
     }
 
@@ -207,9 +207,15 @@ impl Issuer {
     /// With the reason, if they may not.
     pub fn check(&self) -> Result<(), SetupError> {
         let (now, key) = (SystemTime::now(), KeyPair::generate().map_err(SetupError::generate)?);
-        let leaf = leaf_parameters("a client", &[], now, SKEW)?.signed_by(&key, &self.signer);
-        let leaf = leaf.map_err(SetupError::generate)?;
-        let check = |usage| self.verify_with(&self.root_pem(), leaf.der(), usage, now);
+        // Go ignores such constraints, but OpenSSL would refuse every certificate.
+        if self.chain.iter().filter_map(parsed).any(|it| limits_subjects(&it)) {
+            return Err(SetupError::invalid(
+                &self.path,
+                "its chain has name constraints on subjects (dirName); ask for an authority without them",
+            ));
+        }
+        let leaf = self.certify(&leaf_parameters("a client", &[], now, SKEW)?, &key)?;
+        let check = |usage| self.verify_with(&self.root_pem(), &leaf, usage, now);
         check(Usage::Client).and_then(|()| check(Usage::Server)).map_err(|refusal| self.unable(&refusal))
     }
 
@@ -228,8 +234,7 @@ impl Issuer {
         let client = (!excludes_clients).then_some(ExtendedKeyUsagePurpose::ClientAuth);
         parameters.extended_key_usages = server.into_iter().chain(client).collect();
         let key = KeyPair::generate().map_err(SetupError::generate)?;
-        let leaf = parameters.signed_by(&key, &self.signer).map_err(SetupError::generate)?;
-        Ok((leaf.der().clone(), key, parameters.not_after.unix_timestamp()))
+        Ok((self.certify(&parameters, &key)?, key, parameters.not_after.unix_timestamp()))
     }
 
     fn current(&self, pair: &Pair, subject: &Subject, now: SystemTime) -> Option<Issued> {

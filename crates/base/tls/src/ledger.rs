@@ -12,6 +12,10 @@ use std::path::Path;
 
 /// The name of a ledger's file.
 pub const LEDGER_FILE: &str = "ledger";
+/// An empty role that marks a user with a password as the holder of certificates.
+pub const HOLDER_ROLE: &str = "quorate/certificates";
+const REMEDY: &str =
+    "Replace the file by the tls/ledger of a member. If you delete it, only the cluster has the revocations";
 const ROLE_PREFIX: &str = "quorate/revoked/";
 
 /// The highest generation of each name.
@@ -40,19 +44,22 @@ impl Ledger {
     /// Reads a file. A missing one is empty.
     ///
     /// # Errors
-    /// If it is unreadable, or has an unknown line.
+    /// If it is unreadable or empty, or has an unknown line.
     pub fn read(path: &Path) -> Result<Ledger, SetupError> {
         let mut ledger = Ledger::default();
         if path.try_exists().is_ok_and(|exists| !exists) {
             return Ok(ledger);
         }
         let bytes = files::read(path, PEM_BYTES_MAX)?;
+        if bytes.is_empty() {
+            return Err(SetupError::invalid(path, format!("it is empty. {REMEDY}")));
+        }
         for (number, line) in (1..).zip(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').lines()) {
             match line.trim().split_once('/').map(|(state, holder)| (state, Holder::parse(holder))) {
                 Some(("issued", Some(holder))) => ledger.issue(holder),
                 Some(("revoked", Some(holder))) => ledger.revoke(holder),
                 _ if line.trim().is_empty() => {}
-                _ => return Err(SetupError::invalid(path, format!("line {number} is damaged; restore or delete it"))),
+                _ => return Err(SetupError::invalid(path, format!("line {number} is damaged. {REMEDY}"))),
             }
         }
         Ok(ledger)
@@ -75,6 +82,11 @@ impl Ledger {
         if (holder.kind, &*holder.name) != (HolderKind::Client, "root") {
             raise(&mut self.revoked, holder);
         }
+    }
+
+    /// Drops the hosts that have got certificates, for a cluster with another peer authority.
+    pub fn forget_hosts(&mut self) {
+        self.issued.retain(|(kind, _), _| *kind != HolderKind::Host);
     }
 
     /// Adds all entries of `other`.

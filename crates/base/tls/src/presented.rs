@@ -29,7 +29,7 @@ pub struct Presented {
 
 impl Presented {
     /// `path` leads from the leaf to a trusted authority, and has been verified.
-    pub(crate) fn of(path: &[CertificateDer<'_>]) -> Presented {
+    pub(crate) fn of(path: &[CertificateDer<'_>], is_generated: bool) -> Presented {
         let all: Vec<_> = path.iter().map(|it| CertificateInfo::of(it).expect("it has been verified")).collect();
         let (leaf, anchor) = (&all[0], &path[path.len() - 1]);
         // A host can write any subject into what it signs, so the holder that is closest to the authority counts.
@@ -37,7 +37,7 @@ impl Presented {
             // The first `etcdutl cluster` named no holder. Only the certificates of its members have hosts.
             let is_client = leaf.dns_names.is_empty() && leaf.ip_addresses.is_empty();
             let holder = Holder::new(HolderKind::Client, &leaf.common_name, 0);
-            holder.filter(|_| is_client && generated_name(anchor).is_some())
+            holder.filter(|_| is_client && (is_generated || generated_name(anchor).is_some()))
         });
         Presented {
             user: holder.as_ref().map_or(&leaf.common_name, |holder| &holder.name).clone(),

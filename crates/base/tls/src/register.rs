@@ -1,6 +1,6 @@
 //! A member's knowledge of the certificates at its ports. It refuses revoked ones, also on open connections.
 
-use crate::holder::{Holder, HolderKind};
+use crate::holder::{Holder, HolderKind, Remote};
 use crate::ledger::Ledger;
 use crate::presented::Presented;
 use crate::verify::Refusal;
@@ -15,18 +15,13 @@ use std::task::Waker;
 /// The number of clients' certificates that are remembered. Those that expire last are dropped first.
 const CLIENTS_MAX: usize = 1024;
 
-/// Who is at the other end of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Remote {
-    /// A client, which must not have the certificate of a host.
-    Client,
-    /// Another member.
-    Peer,
-}
-
 /// It is shared by all listeners and outgoing connections of a member.
 #[derive(Debug, Default)]
-pub struct Register(Mutex<State>);
+pub struct Register {
+    /// Whether the member has the configuration of `etcdutl cluster init`.
+    pub(crate) is_generated: bool,
+    state: Mutex<State>,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -59,14 +54,19 @@ impl Admission {
 }
 
 impl Register {
+    /// In a cluster that `is_generated` by `etcdutl cluster`, a client's common name also names a holder.
+    pub fn new(is_generated: bool) -> Register {
+        Register { is_generated, ..Register::default() }
+    }
+
     /// The known hosts and all revocations.
     pub fn ledger(&self) -> Ledger {
-        self.0.lock().ledger.clone()
+        self.state.lock().ledger.clone()
     }
 
     /// Adds the entries of a ledger, and ends the connections that it revokes.
     pub fn merge(&self, ledger: &Ledger) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let has_news = ledger.revocations().any(|holder| !state.ledger.is_revoked(&holder));
         state.ledger.merge(ledger);
         if !has_news {
@@ -83,19 +83,19 @@ impl Register {
 
     /// The certificates with which clients have connected, each with whether a connection is open.
     pub fn clients(&self) -> Vec<(Presented, bool)> {
-        let State { ledger, clients, .. } = &mut *self.0.lock();
+        let State { ledger, clients, .. } = &mut *self.state.lock();
         clients.retain(|_, (it, _)| !is_revoked(ledger, it.holder.as_ref()));
         clients.values().map(|(it, open)| (it.clone(), Arc::strong_count(open) > 1)).collect()
     }
 
     /// Adds a certificate of an earlier run to [`Register::clients`].
     pub fn remember(&self, presented: Presented) {
-        self.0.lock().remember(presented);
+        self.state.lock().remember(presented);
     }
 
     /// Removes a certificate from [`Register::clients`], unless it has connected again meanwhile.
     pub fn forget(&self, not_after: i64, serial: &str, connected_at: i64) {
-        let (clients, key) = (&mut self.0.lock().clients, (not_after, serial.to_owned()));
+        let (clients, key) = (&mut self.state.lock().clients, (not_after, serial.to_owned()));
         if clients.get(&key).is_some_and(|(known, _)| known.connected_at == connected_at) {
             clients.remove(&key);
         }
@@ -105,7 +105,7 @@ impl Register {
     pub(crate) fn check(&self, presented: &Presented, remote: Remote) -> Result<(), Refusal> {
         let Some(holder) = &presented.holder else { return Ok(()) };
         let certificate = format!("the {} {}", holder.kind, holder.name);
-        if self.0.lock().ledger.is_revoked(holder) {
+        if self.state.lock().ledger.is_revoked(holder) {
             Err(Refusal::Revoked { certificate, serial: presented.serial.clone() })
         } else if (holder.kind, remote) == (HolderKind::Host, Remote::Client) {
             Err(Refusal::Purpose { certificate, purpose: "client" })
@@ -116,7 +116,7 @@ impl Register {
 
     /// Records a connection after its handshake, which has proved that the other side has the key.
     pub(crate) fn admit(&self, presented: Presented, remote: Remote) -> Arc<Admission> {
-        let (mut state, holder) = (self.0.lock(), presented.holder.clone());
+        let (mut state, holder) = (self.state.lock(), presented.holder.clone());
         holder.iter().filter(|it| it.kind == HolderKind::Host).for_each(|host| state.ledger.issue(host.clone()));
         let _open = if remote == Remote::Client { state.remember(presented) } else { Arc::default() };
         // A revocation may have arrived since the check.

@@ -2,9 +2,10 @@
 
 use crate::buffered::BufferedSocket;
 use crate::error::{HandshakeError, Rejected, explain};
+use crate::holder::Remote;
 use crate::identity::{self, Expiry, Identity, Pair};
 use crate::protocol::Protocol;
-use crate::register::{Register, Remote};
+use crate::register::Register;
 use crate::setup_error::SetupError;
 use crate::stream::{Stream, lingering_close};
 use crate::trust::{Trust, Trusted, Verifier};

@@ -1,11 +1,12 @@
 //! Trust settings and the rustls verifier, for clients and servers.
 
 use crate::files::{self, CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
+use crate::holder::Remote;
 use crate::identity::Expiry;
 use crate::pem;
 use crate::presented::Presented;
 use crate::protocol::Version;
-use crate::register::{Admission, Register, Remote};
+use crate::register::{Admission, Register};
 use crate::setup_error::SetupError;
 use crate::verify::{self, Allowed, Refusal, RevocationList, Roots, Usage};
 use locks::Mutex;
@@ -170,7 +171,10 @@ impl Verifier {
 
     fn check_holder(&self, path: &[CertificateDer<'_>]) -> Result<(), Refusal> {
         let Some((register, remote)) = &self.register else { return Ok(()) };
-        register.check(self.presented.lock().insert(Presented::of(path)), *remote)
+        register.check(
+            self.presented.lock().insert(Presented::of(path, register.is_generated && *remote == Remote::Client)),
+            *remote,
+        )
     }
 
     /// Why the other side was refused, if it was.

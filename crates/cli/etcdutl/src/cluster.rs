@@ -68,7 +68,7 @@ const REMOVE_MEMBER: CommandSpec = CommandSpec {
 };
 const REMOVE_CLIENT: CommandSpec = CommandSpec {
     long: "Revokes all certificates of an application in the running cluster, and deletes its user and its role. Its \
-           keys stay. This cannot be undone.\n",
+           data stays. This cannot be undone.\n",
     ..CommandSpec::new("remove-client <name> [options]", "Takes the access of an application away").flags(&[ADMIN])
 };
 const RENEW: CommandSpec = CommandSpec {

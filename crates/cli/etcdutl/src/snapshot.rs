@@ -155,7 +155,8 @@ fn restore_with(
     if restored.uses_certificates {
         cmdline::out::warning(
             "the backup lacks later revocations and deletions of users, so removed clients and hosts may have access \
-             again. In a cluster of `cluster init`, run `etcdutl cluster renew` as soon as the members run",
+             again. In a cluster of `cluster init`, run `etcdutl cluster renew` as soon as the members run, and \
+             delete those users again",
         );
     }
     log_changes(&restored, bump_revision);

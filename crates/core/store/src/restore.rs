@@ -9,6 +9,7 @@ use bolt::ReadAt;
 use disk::Disk;
 use proto::raftpb::ConfState;
 
+use crate::auth::{Auth, Edit};
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::roster::{Member, Roster};
@@ -28,6 +29,9 @@ pub struct RestoredCluster {
     /// a revision that the old cluster reached after the backup then gets a compaction error instead of missing
     /// changes.
     pub bump: i64,
+    /// Users that were removed, each with the role that records this. A backup without that role loses the user, and
+    /// the role of the user's name unless another has it.
+    pub removed_users: Vec<(String, String)>,
 }
 
 impl<D: Disk> Store<D> {
@@ -38,11 +42,23 @@ impl<D: Disk> Store<D> {
     /// [`Fault::Image`] if the image is invalid. The store is then unchanged.
     pub fn restore<S: ReadAt>(&mut self, image: S, cluster: &RestoredCluster) -> Result<(), Fault> {
         let reader = Reader::open_backup(image)?.raised_by(cluster.bump);
-        self.replace(reader, |metadata, sum| {
+        self.replace(reader, |mut metadata, sum| {
+            for (user, record) in &cluster.removed_users {
+                if metadata.auth.role(record).is_none() {
+                    remove_user(Arc::make_mut(&mut metadata.auth), user);
+                }
+            }
             let state = state(with_members(metadata, &cluster.members), cluster.index, cluster.term, None, &[]);
             let chain = chain(&state, sum, &[])?;
             Ok((state, chain))
         })
+    }
+}
+
+fn remove_user(auth: &mut Auth, name: &str) {
+    auth.edit(Edit::UserDeleted(name.to_owned().into()));
+    if !auth.users().any(|user| user.roles.iter().any(|role| role == name)) {
+        auth.edit(Edit::RoleDeleted(name.to_owned().into()));
     }
 }
 

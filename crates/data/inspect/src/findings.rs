@@ -57,5 +57,10 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         machines::versions,
         machines::not_examined,
     ];
-    rules.iter().flat_map(|rule| rule(cluster)).filter_map(|it| histories::withhold_advice(cluster, it)).collect()
+    rules
+        .iter()
+        .flat_map(|rule| rule(cluster))
+        .filter_map(|it| histories::withhold_advice(cluster, it))
+        .map(|it| identities::for_folders(cluster.members, it))
+        .collect()
 }

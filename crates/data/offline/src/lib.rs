@@ -48,7 +48,7 @@ pub use identity::Identity;
 pub use location::{Defects, Location, LockTimeout, incomplete_etcd};
 pub use member::boot::dirs::RESTORED;
 pub use member::migration::{Progress, Rules};
-pub use restore::{Restore, Restored, restore};
+pub use restore::{Restore, Restored, restore, restore_without};
 pub use salvage::{BUMP_MARGIN, Salvaged, salvage};
 pub use status::{Status, status};
 pub use store::HashKv;

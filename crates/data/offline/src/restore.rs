@@ -73,6 +73,8 @@ pub struct Restored {
     pub compacted: i64,
     /// What is wrong with a data directory.
     pub defects: Defects,
+    /// The names of the users.
+    pub users: Vec<Vec<u8>>,
     /// The names of the roles.
     pub roles: Vec<Vec<u8>>,
     /// Whether the user root has no password, as in a cluster of `etcdutl cluster init`.
@@ -85,6 +87,14 @@ pub struct Restored {
 /// # Errors
 /// Messages match etcd's where it has an equivalent. The data directory is left unchanged.
 pub fn restore(flags: &Restore) -> Result<Restored, Error> {
+    restore_without(flags, &[])
+}
+
+/// Like [`restore`], with [`RestoredCluster::removed_users`].
+///
+/// # Errors
+/// The same.
+pub fn restore_without(flags: &Restore, removed_users: &[(String, String)]) -> Result<Restored, Error> {
     let Restore { name, initial_cluster, initial_cluster_token, initial_advertise_peer_urls, data_dir, .. } = flags;
     let cluster = Cluster::new(name, initial_cluster, initial_cluster_token, initial_advertise_peer_urls);
     let cluster = cluster.map_err(Error::Refused)?;
@@ -98,7 +108,7 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     let unverified = source.unverified.take();
     let (verified, staged) = thread::scope(|scope| {
         let verifier = scope.spawn(|| unverified.map_or(Ok(()), |backup| backup.check_hash(&flags.snapshot)));
-        let staged = stage(flags, source, cluster, bump, wal_dir);
+        let staged = stage(flags, source, cluster, bump, removed_users, wal_dir);
         (verifier.join().expect("hashing does not panic"), staged)
     });
     // A wrong hash is reported first, because it explains any other error.
@@ -114,6 +124,7 @@ fn stage(
     source: Source,
     cluster: Cluster,
     bump: i64,
+    removed_users: &[(String, String)],
     wal_dir: Option<PathBuf>,
 ) -> Result<(Partial, OsDisk, Restored), Error> {
     let data_dir = &flags.data_dir;
@@ -131,6 +142,7 @@ fn stage(
         index: Index(cluster.members.len() as u64),
         term: FIRST_TERM,
         bump,
+        removed_users: removed_users.to_vec(),
     };
     let identity = Identity { member_id: MemberId(cluster.me), cluster_id: cluster.id };
     let settings = Settings { member_id: identity.member_id, cluster_id: cluster.id, ..Settings::default() };
@@ -146,10 +158,11 @@ fn stage(
     }
     guard::place(&disk)?;
     let view = store.view();
+    let users = view.auth().users().map(|user| user.name.to_vec()).collect();
     let roles = view.auth().roles().map(|role| role.name.to_vec()).collect();
     let uses_certificates = view.auth().user(store::auth::ROOT).is_some_and(|root| root.password.is_empty());
     let (revision, compacted) = (view.revision(), view.compacted());
-    Ok((partial, disk, Restored { cluster, revision, compacted, defects, roles, uses_certificates }))
+    Ok((partial, disk, Restored { cluster, revision, compacted, defects, users, roles, uses_certificates }))
 }
 
 /// Refuses a data directory that has more than stray files, and the record of a start that was refused.

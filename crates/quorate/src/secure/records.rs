@@ -21,6 +21,7 @@ pub struct Records {
     given: PathBuf,
     ledger: PathBuf,
     clients: PathBuf,
+    is_generated: bool,
 }
 
 impl Records {
@@ -29,11 +30,11 @@ impl Records {
         let side = &config.security.clients;
         let (issuer, own) = (side.issuer.as_ref()?, side.certificate.as_ref()?);
         let [ledger, clients] = [LEDGER_FILE, "clients"].map(|name| own.with_file_name(name));
-        Some(Records { given: issuer.with_file_name(LEDGER_FILE), ledger, clients })
+        Some(Records { given: issuer.with_file_name(LEDGER_FILE), ledger, clients, is_generated: config.initial_auth })
     }
 
     pub fn load(&self) -> Register {
-        let register = Register::default();
+        let register = Register::new(self.is_generated);
         for file in [&self.given, &self.ledger] {
             match Ledger::read(file) {
                 Ok(ledger) => register.merge(&ledger),
@@ -68,7 +69,7 @@ impl Records {
         Ledger::read(&self.given).unwrap_or_default().valid(HolderKind::Host).for_each(|host| hosts.issue(host));
         register.merge(&hosts);
         let ledger = register.ledger().to_string();
-        if ledger != text(&self.ledger) {
+        if !ledger.is_empty() && ledger != text(&self.ledger) {
             tls::replace_files(&[(&self.ledger, &ledger, 0o644)])?;
         }
         // Another handshake of a known certificate is not worth a sync.

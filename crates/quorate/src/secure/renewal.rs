@@ -43,6 +43,7 @@ pub struct Renewals {
     /// What its issuers say about it.
     pub identity: Arc<Mutex<Identities>>,
     certificates: Vec<Managed>,
+    is_generated: bool,
     errors: Throttle,
 }
 
@@ -89,7 +90,13 @@ impl Renewals {
         }
         certificates.iter().for_each(Managed::remove_archiver_pair);
         let (files, identity) = Default::default();
-        let mut renewals = Renewals { files, identity, certificates, errors: Throttle::new(ERROR_INTERVAL) };
+        let mut renewals = Renewals {
+            files,
+            identity,
+            certificates,
+            is_generated: config.initial_auth,
+            errors: Throttle::new(ERROR_INTERVAL),
+        };
         renewals.publish();
         Ok(renewals)
     }
@@ -126,7 +133,8 @@ impl Renewals {
         let for_clients = all().filter(|it| it.side.prefix.is_empty());
         let identity = Identities {
             host: issuers().find_map(Issuer::host).map(|host| host.to_string()).unwrap_or_default(),
-            has_shared_keys: issuers().any(|it| it.is_shared() || (it.is_generated() && it.host().is_none())),
+            has_shared_keys: issuers()
+                .any(|it| it.is_shared() || ((self.is_generated || it.is_generated()) && it.host().is_none())),
             names: distinct(|it| it.subject.hosts.clone()),
             missing_names: distinct(Managed::missing),
             client_authorities: for_clients.flat_map(|it| tls::authority_ids(&it.trusted)).collect(),

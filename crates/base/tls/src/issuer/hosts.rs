@@ -7,9 +7,9 @@
 use super::{
     AUTHORITY_LIFETIME, Issued, Issuer, Subject, authority_parameters, encode, leaf_parameters, suffixed, time,
 };
-use crate::holder::{Holder, HolderKind, parsed};
+use crate::holder::{Holder, HolderKind, Remote, parsed};
 use crate::identity::Pair;
-use crate::register::Remote;
+
 use crate::setup_error::SetupError;
 use crate::verify::{CertificateInfo, Refusal};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
@@ -58,8 +58,8 @@ impl Issuer {
             parameters.use_authority_key_identifier_extension = true;
             parameters.extended_key_usages = vec![ServerAuth];
             parameters.extended_key_usages.extend((remote == Remote::Peer).then_some(ClientAuth));
-            let own = parameters.signed_by(&key, &self.signer).map_err(SetupError::generate)?;
-            let chain = [own.der()].into_iter().chain(&self.chain).cloned().collect();
+            let own = self.certify(&parameters, &key)?;
+            let chain = [&own].into_iter().chain(&self.chain).cloned().collect();
             Ok::<_, SetupError>(Issuer { path: self.path.clone(), chain, signer: rcgen::Issuer::new(parameters, key) })
         };
         self.try_server(&names, &roots)?.map_err(|refusal| self.unable(&refusal))?;

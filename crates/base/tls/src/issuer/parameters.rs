@@ -2,37 +2,29 @@
 
 use crate::self_signed::alternative_names;
 use crate::setup_error::SetupError;
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, IsCa, KeyIdMethod, KeyUsagePurpose,
-};
+use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, KeyIdMethod, KeyUsagePurpose};
 use std::time::{Duration, SystemTime};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::der_parser::asn1_rs::Tag;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 
 /// The tolerated clock skew. Certificates are valid from this long before they are issued.
 pub(super) const SKEW: Duration = Duration::from_secs(60 * 60);
 
-/// The name and the key identifier, which issued certificates must repeat exactly.
-pub(super) fn signer_parameters(authority: &X509Certificate<'_>) -> Option<CertificateParams> {
+/// Whether an authority permits only some subjects.
+pub(super) fn limits_subjects(authority: &X509Certificate<'_>) -> bool {
+    let permitted = authority.name_constraints().ok().flatten().and_then(|it| it.value.permitted_subtrees.as_ref());
+    permitted.into_iter().flatten().any(|subtree| matches!(subtree.base, GeneralName::DirectoryName(_)))
+}
+
+/// The key identifier, which issued certificates must repeat exactly.
+pub(super) fn signer_parameters(authority: &X509Certificate<'_>) -> CertificateParams {
     let mut parameters = CertificateParams::default();
-    parameters.distinguished_name = DistinguishedName::new();
-    for attribute in authority.subject().iter_attributes() {
-        let text = attribute.as_str().ok()?;
-        let value = match attribute.attr_value().tag() {
-            Tag::PrintableString => DnValue::PrintableString(text.try_into().ok()?),
-            Tag::Ia5String => DnValue::Ia5String(text.try_into().ok()?),
-            _ => DnValue::Utf8String(text.to_owned()),
-        };
-        let oid: Vec<u64> = attribute.attr_type().iter()?.collect();
-        parameters.distinguished_name.push(DnType::from_oid(&oid), value);
-    }
     for extension in authority.extensions() {
         if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
             parameters.key_identifier_method = KeyIdMethod::PreSpecified(id.0.to_vec());
         }
     }
-    Some(parameters)
+    parameters
 }
 
 pub(crate) fn authority_parameters(name: &str, now: SystemTime, lifetime: Duration) -> CertificateParams {

@@ -60,6 +60,11 @@ pub async fn delete(matches: &ArgMatches) -> Result<()> {
     let [user] = names(matches, "user delete command requires user name as its argument")?;
     let session = Session::open(matches).await?;
     let response = session.client.user_delete(&user).await?;
+    if let Err(error) = crate::folder::record_revocations(session.certificate.as_ref(), &session.client).await {
+        cmdline::out::warning(&format!(
+            "a restore could undo this ({error}); run `etcdutl cluster remove-client {user}`"
+        ));
+    }
     session.style.show(&Answer::AuthChange(AuthChange::UserDeleted(user), response.header))
 }
 

@@ -130,8 +130,8 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
     size_advice(members as u64).iter().for_each(|advice| out::warning(advice));
     out::line(&format!(
         "Removed {name}, and revoked the certificates of its host.\n\n\
-         1. Stop its member. Its data directory still has the keys that it has stored.\n\
-         2. Give each application the file `endpoints` of its folder. Clients do not know of revocations.\n\
+         1. Stop its member, and delete its folder. If the host was stolen, also run `etcdutl cluster rotate`.\n\
+         2. Give each host the etcd.yaml of its folder, and each application its file `endpoints`.\n\
          3. Replace your backup of the admin folder, and load the new endpoints:\n\n     . {}",
         word(&admin.path().join("env")),
     ))
@@ -139,7 +139,7 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
 
 pub fn removed_client(user: &str) -> Result<()> {
     out::line(&format!(
-        "Removed {user}, and revoked its certificates. Its keys stay.\nDelete its folder, and replace your backup of the \
+        "Removed {user}, and revoked its certificates. Its data stays.\nDelete its folder, and replace your backup of the \
          admin folder."
     ))
 }
@@ -176,7 +176,7 @@ pub fn rotated(step: Step, rotation: Rotation, renewed: &Renewed) -> Result<()> 
              `etcdutl cluster rotate --finish`."
         ),
         Step::Finish => format!(
-            "\n{copy}\n2. Give each client its new ca.pem, so that it no longer trusts the old authority.\n3. Open \
+            "\n{copy}\n2. Give each client its new files. It then trusts the old authority only if that has the same root.\n3. Open \
              connections continue. If a key was stolen, restart the members one at a time.\n4. Check the hosts \
              with `etcdctl doctor --production`, and replace your backup of these folders."
         ),
@@ -190,8 +190,8 @@ fn folders(renewed: &Renewed) -> String {
         let what = match renewal {
             Renewal::Authorities { names, expiry } => {
                 let until = expiry.map(|end| format!(", with a certificate until {}", time(end))).unwrap_or_default();
-                let own: Vec<_> = names.iter().filter(|name| !tls::LOOPBACK.contains(&name.as_str())).collect();
-                format!("the current authorities, for {}{until}", if own.is_empty() { list(names) } else { list(&own) })
+
+                format!("the current authorities, for {}{until}", list(names))
             }
             Renewal::Certificate { user, expiry } => {
                 format!("a new certificate for the user {user}, until {}", time(*expiry))

@@ -102,7 +102,7 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
         layout.hosts.iter().map(|host| format!("{} at {}", host.name, host.client_url())).collect();
     let authorities = match admin {
         Some(admin) => {
-            format!("those of {}, so all certificates stay valid, except revoked ones", admin.path().display())
+            format!("those of {}, so applications keep their certificates", admin.path().display())
         }
         None => "new ones, so every application needs a new certificate".to_owned(),
     };
@@ -117,7 +117,7 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
         archive.unwrap_or("nowhere; add --archive"),
     ))?;
     if admin.is_some() {
-        out::line("The revocations in the admin folder apply again. Repeat a later `etcdctl user delete` yourself.")?;
+        out::line("Applications that were removed with this admin folder stay removed. Repeat any other removal.")?;
     }
     point.warnings.iter().for_each(|warning| out::warning(warning));
     Ok(())

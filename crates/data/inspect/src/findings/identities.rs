@@ -1,6 +1,6 @@
 //! Findings about the certificates of clients, and about the hosts of `etcdutl cluster`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use proto::quoratepb::finding::Severity::{Critical, Warning};
 use proto::quoratepb::{ClientCertificate, Finding, Identities, MemberSurvey};
@@ -10,9 +10,26 @@ use super::cluster::{Cluster, finding};
 use super::machines::{CERTIFICATE_CRITICAL_SECONDS, CERTIFICATE_WARNING_SECONDS};
 use crate::words::{duration, list};
 
+/// Only this many users get a finding. Their certificates expire first.
+const CLIENTS_MAX: usize = 20;
+
 /// What a member has told about the holders of certificates.
 pub fn identities_of(member: &MemberSurvey) -> Option<&Identities> {
     member.observation.as_ref()?.identities.as_ref()
+}
+
+/// Adapts advice about members to a cluster of `etcdutl cluster init`, in which each host needs a folder.
+pub(super) fn for_folders(members: &[MemberSurvey], mut finding: Finding) -> Finding {
+    if members.iter().filter_map(identities_of).any(|it| !it.host.is_empty()) {
+        if finding.command.starts_with("etcdctl member add NAME") {
+            "etcdutl cluster add-member NAME=HOST".clone_into(&mut finding.command);
+        } else if finding.advice.contains("member replace") {
+            finding
+                .advice
+                .insert_str(0, "A lost or stolen host needs `etcdutl cluster remove-member`, and then `add-member`. ");
+        }
+    }
+    finding
 }
 
 /// Whether the client of `old` has evidently got the certificate `new`.
@@ -34,7 +51,8 @@ pub(super) fn client_certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
     let Some((_, period)) = cluster.periods().next() else { return Vec::new() };
     let mut used = used_certificates(cluster.members);
     used.sort_by_key(|it| (it.not_after, !it.is_open));
-    let earliest: BTreeMap<_, _> = used.into_iter().rev().map(|it| (&it.user, it)).collect();
+    let mut users = BTreeSet::new();
+    used.retain(|it| users.insert(it.user.clone()));
     let of = |it: &ClientCertificate| {
         let left = it.not_after as f64 - period.now.time;
         let (verb, when) = match left {
@@ -45,10 +63,13 @@ pub(super) fn client_certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
         let severity = if it.is_open && left < CERTIFICATE_CRITICAL_SECONDS { Critical } else { Warning };
         let holder =
             if it.user.is_empty() { "a client".to_owned() } else { format!("the user {}", it.user.escape_debug()) };
-        let connection = if it.is_open { "an open connection" } else { "its latest connection" };
+        let connection = if it.is_open { "an open connection" } else { "an earlier connection" };
         let evidence = format!("that of {connection} has the serial number {}, and {when}", it.serial);
         let next = match it.is_generated {
-            true => ("Run this, give the client its new files, and let it connect again", "etcdutl cluster renew"),
+            true => (
+                "Run this, with --cert-lifetime if that is a month or less. Give the client its new files, and let it connect again",
+                "etcdutl cluster renew",
+            ),
             false => (
                 "Give the client a new one, and let it connect again. Check the new date",
                 "openssl x509 -noout -serial -enddate -in FILE",
@@ -56,7 +77,7 @@ pub(super) fn client_certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
         };
         Some(finding("client-certificate", severity, format!("the certificate of {holder} {verb}"), evidence, next))
     };
-    earliest.into_values().filter_map(of).collect()
+    used.into_iter().filter_map(of).take(CLIENTS_MAX).collect()
 }
 
 pub(super) fn missing_names(cluster: &Cluster<'_>) -> Vec<Finding> {
@@ -78,7 +99,8 @@ pub(super) fn unrevoked_hosts(cluster: &Cluster<'_>) -> Vec<Finding> {
     for member in cluster.members {
         let own = identities_of(member).and_then(|it| name(&it.host));
         // A member that has not told its name may run on any of the hosts.
-        if !hosts.remove(own.as_ref().unwrap_or(&member.name)) && member.observation.is_none() {
+        own.iter().for_each(|own| _ = hosts.remove(own));
+        if !hosts.remove(&member.name) && member.observation.is_none() {
             return Vec::new();
         }
     }

@@ -54,6 +54,7 @@ pub fn production(survey: &[MemberSurvey], is_auth_enabled: Option<bool>) -> Vec
         .chain(single.into_iter().flatten())
         .chain(identities::shared_keys(survey))
         .chain(backups::risks(survey, report))
+        .map(|it| identities::for_folders(survey, it))
         .collect()
 }
 
@@ -158,7 +159,10 @@ fn unsafe_flags(members: &[Examined<'_>]) -> Vec<Finding> {
         let (summary, evidence) = (format!("{flag} is set"), format!("on {}; {consequence}", list(&names)));
         let change = match flag {
             ALONE => "Set it to existing, list all members",
-            LENIENT => "It is the default. Set ETCD_STRICT_FIRST_START=true or --initial-cluster-state=existing",
+            LENIENT => {
+                "It is the default. Set ETCD_STRICT_FIRST_START=true or --initial-cluster-state=existing (in a configuration \
+                 file, initial-cluster-state: existing)"
+            }
             _ => "Remove it",
         };
         report("unsafe-flag", severity, &summary, evidence, &format!("{change}, and restart one member at a time"))

@@ -7,30 +7,64 @@ use grpc::{Code, Status};
 use node::Handle;
 use proto::authpb::User;
 use store::auth::ROOT;
-use tls::{Holder, HolderKind};
+use tls::{HOLDER_ROLE, Holder, HolderKind, Ledger};
 
-/// Revokes the certificates of a user that is about to be deleted, so that no later user of that name revives them.
-pub(super) async fn revoke_user(handle: &Handle, name: &str) -> Result<(), Status> {
+/// A revocation of the highest number would leave none for a later holder.
+const GENERATION_MAX: u64 = u64::MAX / 2;
+
+/// Performs the `deletion` of the user `name`, and revokes its certificates, so that no later user revives them.
+pub(super) async fn with_user<T>(
+    handle: &Handle,
+    name: &str,
+    is_caller: bool,
+    deletion: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    match holder(handle, name).await? {
+        None => deletion.await,
+        // The revocation closes the connection of the caller.
+        Some(holder) if is_caller => deletion.await.inspect(|_| {
+            let handle = handle.clone();
+            tokio::spawn(async move {
+                if handle.revoke(&holder).await.is_err() {
+                    // The member keeps proposing what its register has.
+                    handle.settings().certificates.merge(&Ledger::of_roles([holder.revocation()]));
+                }
+            });
+        }),
+        Some(holder) => {
+            handle.revoke(&holder).await.map_err(|error| status_of(&error))?;
+            deletion.await
+        }
+    }
+}
+
+/// The holder of a user's certificates, if it can have any.
+async fn holder(handle: &Handle, name: &str) -> Result<Option<Holder>, Status> {
     if !handle.settings().is_generated || name == ROOT || Holder::new(HolderKind::Client, name, 0).is_none() {
-        return Ok(());
+        return Ok(None);
     }
     linearizable(handle).await?;
-    let is_seen = handle.settings().certificates.clients().iter().any(|(it, _)| it.holder.is_some() && it.user == name);
+    let (view, register) = (handle.view(), &handle.settings().certificates);
+    // After a restore, a certificate can be newer than the revocations suggest.
+    let mut ledger = register.ledger();
+    register.clients().into_iter().filter_map(|(it, _)| it.holder).for_each(|seen| ledger.issue(seen));
     // Revocations stay forever, and some programs create a user with a password for each session.
-    let may_have_folder =
-        |user: &User| is_seen || user.password.is_empty() || user.roles.iter().any(|it| it == name || it == ROOT);
-    if !handle.with_auth(|auth| auth.user(name).is_some_and(may_have_folder)) {
-        return Ok(());
-    }
-    let holder = handle.settings().certificates.ledger().current(HolderKind::Client, name);
-    handle.revoke(&holder).await.map_err(|error| status_of(&error))
+    let may_have_folder = |user: &&User| {
+        user.password.is_empty()
+            || user.roles.iter().any(|it| it == HOLDER_ROLE || it == ROOT)
+            || view.auth().role(name).is_some()
+            || ledger.valid(HolderKind::Client).any(|it| it.name == name)
+    };
+    Ok(view.auth().user(name).filter(may_have_folder).map(|_| ledger.current(HolderKind::Client, name)))
 }
 
 /// Refuses to revoke the host of a member. That could cost the quorum, and cannot be undone.
 pub(super) async fn check_new_role(handle: &Handle, role: &str) -> Result<(), Status> {
-    let Some(Holder { kind: HolderKind::Host, name, .. }) = Holder::revoked_by(role.as_bytes()) else { return Ok(()) };
+    let Some(Holder { kind, name, generation }) = Holder::revoked_by(role.as_bytes()) else { return Ok(()) };
     linearizable(handle).await?;
-    if handle.view().roster().members().any(|member| member.name == name) {
+    if generation > GENERATION_MAX {
+        return Err(Status::new(Code::InvalidArgument, "etcdserver: the generation of this revocation is too high"));
+    } else if kind == HolderKind::Host && handle.view().roster().members().any(|member| member.name == name) {
         let text = format!("etcdserver: {name} is a member; run `etcdutl cluster remove-member {name}` to revoke it");
         return Err(Status::new(Code::FailedPrecondition, text));
     }

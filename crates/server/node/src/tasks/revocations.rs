@@ -2,6 +2,7 @@
 
 use crate::handle::Handle;
 use std::time::Duration;
+use tls::{Holder, HolderKind};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -9,8 +10,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub async fn replicate_revocations(handle: Handle) {
     loop {
         let ledger = handle.settings().certificates.ledger();
+        // The ledger may be that of another cluster, and must not cut off a member that has no later host.
+        let is_in_use = |it: &Holder| {
+            it.kind == HolderKind::Host
+                && handle.view().roster().members().any(|member| member.name == it.name)
+                && ledger.valid(HolderKind::Host).all(|host| host.name != it.name)
+        };
         for holder in ledger.revocations() {
             if handle.with_auth(|auth| auth.role(&holder.revocation()).is_none())
+                && !is_in_use(&holder)
                 && let Err(error) = handle.revoke(&holder).await
             {
                 tracing::debug!(%error, "a revocation was not added to the cluster");

@@ -38,7 +38,7 @@ impl World {
             self.slots.iter().map(|slot| Member { id: slot.id, ..Member::default() }).collect();
         members.sort_unstable_by_key(|member| member.id);
         let index = Index(members.len() as u64);
-        let beginning = RestoredCluster { members, index, term: FIRST_TERM, bump };
+        let beginning = RestoredCluster { members, index, term: FIRST_TERM, bump, ..Default::default() };
         for slot in &self.slots {
             let identity = Identity { member_id: slot.id, cluster_id: CLUSTER };
             let settings = Settings { member_id: slot.id, cluster_id: CLUSTER, ..Settings::default() };

@@ -76,7 +76,10 @@ async fn its_socket_serves_no_other_process() {
     let read = tokio::time::timeout(TIMEOUT, stream.read(&mut [0])).await.expect("the connection is closed");
     assert_eq!(read.ok(), Some(0));
     setup
-        .refused(&format!("ETCDCTL_ENDPOINTS=parent://{name} etcdctl get key --command-timeout 1s"), "parent process")
+        .refused(
+            &format!("ETCDCTL_ENDPOINTS=parent://{name} ETCDCTL_COMMAND_TIMEOUT=1s etcdctl get key"),
+            "parent process",
+        )
         .await;
     expect_archived(&setup).await;
 }

@@ -4,13 +4,16 @@ use super::hosts::{copy_host, credentials, expect_all_refused};
 use super::{Setup, connect, mint, probe};
 use client::{Pair, Tls};
 use rcgen::BasicConstraints::{self, Constrained, Unconstrained};
-use rcgen::{CertificateParams, CertifiedIssuer, IsCa, KeyPair, KeyUsagePurpose};
+use rcgen::{CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose};
 use std::fs;
 use std::path::Path;
 use testkit::until;
 
 fn authority(name: &str, length: BasicConstraints) -> CertificateParams {
     let mut parameters = mint::named(name);
+    // A name can have an attribute twice, as those of Active Directory do.
+    parameters.distinguished_name.push(DnType::OrganizationalUnitName, "one");
+    parameters.distinguished_name.push(DnType::CustomDnType(vec![2, 5, 4, 11]), "two");
     parameters.is_ca = IsCa::Ca(length);
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     parameters.extended_key_usages.clear();
@@ -96,4 +99,16 @@ async fn without_an_intermediate_the_operator_is_warned_and_renews_the_hosts() {
     let lifetime = until("the files match", async || pair.lifetime()).await;
     assert!(lifetime.as_secs() > 360 * 24 * 60 * 60, "{lifetime:?}");
     setup.expect_access("admin").await;
+}
+
+#[tokio::test]
+async fn a_forced_change_to_a_generated_authority_keeps_the_operator_in_and_can_be_finished() {
+    for (title, length) in [("company-left", None), ("company-left-none", Some(0))] {
+        let setup = start(title, length, "").await;
+        let output = setup.admin("etcdutl cluster rotate --force").await;
+        assert_eq!(output.contains("cannot connect"), length.is_some(), "{output}");
+        setup.expect_access("admin").await;
+        setup.update_host(0).await;
+        setup.admin("etcdutl cluster rotate --finish").await;
+    }
 }

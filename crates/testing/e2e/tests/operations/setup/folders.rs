@@ -76,6 +76,10 @@ async fn an_outdated_admin_folder_does_not_undo_a_rotation() {
 
     setup.admin("etcdutl cluster add-client app --prefix /app/; cp -r cluster/admin cluster/halfway").await;
     setup.update_host(0).await;
+    // The member reports its authorities before it reads its files again.
+    setup.admin("etcdutl cluster renew").await;
+    setup.update_host(0).await;
+    setup.refused("etcdutl cluster rotate --admin cluster/copy", "probably an outdated copy").await;
     setup.admin("etcdutl cluster rotate --finish").await;
     setup.update_host(0).await;
     setup.refused("etcdutl cluster renew --admin cluster/halfway cluster/app", "outdated copy").await;

@@ -103,7 +103,8 @@ async fn the_folders_follow_a_cluster_that_grows_from_one_member_and_shrinks() {
     assert!(!report.contains(finding), "{report}");
 
     setup.cluster.members[1].client().member_remove(last).await.expect("a removal");
-    let endpoints = setup.admin("etcdutl cluster renew >/dev/null; cat cluster/admin/endpoints").await;
+    assert!(setup.admin("etcdutl cluster renew").await.contains("m3 is skipped"));
+    let endpoints = setup.admin("cat cluster/admin/endpoints").await;
     assert_eq!(endpoints.trim(), [0, 1].map(|number| setup.cluster.members[number].client_url()).join(","));
 }
 

@@ -92,3 +92,32 @@ async fn a_restore_of_an_older_backup_applies_a_revocation_again_or_warns() {
     setup.expect_access("../old/kept").await;
     expect_recorded(&setup).await;
 }
+
+#[tokio::test]
+async fn a_restore_brings_back_no_removed_user_and_trusts_no_old_host() {
+    let mut setup = Setup::start("setup-removed-users", 1, "").await;
+    setup.admin("for it in app gone; do etcdutl cluster add-client $it --root; done; etcdctl snapshot save s.db").await;
+    setup
+        .admin(&format!("etcdutl cluster remove-client app; rm -r cluster/app; {ADD}; etcdctl user delete gone"))
+        .await;
+    let (output, ..) = restore(&mut setup, "s.db --admin old/admin").await;
+    assert!(output.contains("lacks the user app") && output.contains("gone is skipped"), "{output}");
+    assert_eq!(setup.admin("etcdctl user list").await, "root\n");
+    setup.refused("cmp old/m1/authority/peer-ca.pem cluster/m1/authority/peer-ca.pem", "differ").await;
+}
+
+#[tokio::test]
+async fn a_deletion_revokes_a_user_without_its_role_and_one_that_deletes_itself() {
+    let setup = Setup::start("setup-deletions", 1, "").await;
+    setup.admin(&format!("{ADD} --gateway; etcdctl role delete app; etcdctl user delete app")).await;
+    expect_revoked(&setup, "cluster/app").await;
+    setup
+        .admin("etcdutl cluster add-client ops --root; etcdctl user add brief:secret; etcdctl user delete brief")
+        .await;
+    // The revocation may close the connection before the response has arrived.
+    drop(setup.try_as("ops", "etcdctl user delete ops").await);
+    expect_revoked(&setup, "cluster/ops").await;
+    assert_eq!(setup.admin("etcdctl user list").await, "root\n");
+    assert!(!setup.admin("etcdctl role list").await.contains("brief"));
+    setup.refused(&format!("etcdctl role add quorate/revoked/client/app/{}", u64::MAX), "too high").await;
+}

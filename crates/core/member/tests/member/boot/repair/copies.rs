@@ -219,7 +219,7 @@ fn a_rejoin_spares_another_history_and_a_restore() {
         ));
     }
     let (disk, members) = (disk(), vec![store::roster::Member { id: MemberId(7), ..Default::default() }]);
-    let cluster = store::RestoredCluster { members, index: Index(1), term: Term(1), bump: 0 };
+    let cluster = store::RestoredCluster { members, index: Index(1), term: Term(1), ..Default::default() };
     let mut store = boot::restore(&disk, IDENTITY, &PLAIN.image(LAST)[..], &cluster, settings()).unwrap();
     assert_eq!(objection(&disk, &[]), Some(Objection::Restored));
     // A leader's empty entry is the same after every restore.
