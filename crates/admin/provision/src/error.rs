@@ -210,6 +210,8 @@ pub enum Warning {
     AuthorityEnds(Duration),
     /// Old files of this side, `peer` or `client`, do not accept the new authority.
     NotTrusted(String),
+    /// This file has more than the current authority after a rotation.
+    OtherAuthorities(PathBuf),
     /// The hosts can still issue any certificate.
     SharedKeys,
     /// This folder has the keys of the authorities, and so no list of names.
@@ -275,6 +277,12 @@ impl fmt::Display for Warning {
             Warning::NotTrusted(side) => {
                 write!(out, "{side}s that trust only the old authority cannot connect to a host with the new files")
             }
+            Warning::OtherAuthorities(file) => write!(
+                out,
+                "{} has other authorities, which stay trusted. Unless you want that, keep only its last certificate, and \
+                 repeat this command",
+                file.display()
+            ),
             Warning::SharedKeys => out.write_str(
                 "hosts can issue any certificate until `etcdutl cluster rotate` is finished and they have its files",
             ),

@@ -47,6 +47,11 @@ pub fn recognise(admin: &Admin, running: Option<&Running>, path: &Path) -> Resul
     let folder = match proof {
         Proof::Client(holder) => client(path, holder),
         Proof::Host(issuer) => {
+            // A restored cluster has only the client authority in common with the old one.
+            let mut known = admin.previous("peer").into_iter().chain([admin.issuer("peer")?]);
+            if Issuer::read(&issuer_file(path, "peer")).is_ok_and(|own| !known.any(|it| it.covers(&own))) {
+                return Err(skipped(Skip::Foreign));
+            }
             let file = path.join("etcd.yaml");
             let settings = file.exists().then(|| Settings::read(&file)).transpose()?;
             let (holder, names) = match issuer.host() {

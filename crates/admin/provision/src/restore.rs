@@ -209,11 +209,14 @@ impl<'a> Layout<'a> {
             let admin = Admin::create(path, common.text(), None)?;
             return issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None).map(|_| admin);
         };
+        let keeps_peers = old.has_shared_keys()?;
         let previous = fs::read_dir(old.path.join("previous")).into_iter().flatten().flatten();
         let authorities =
             previous.map(|it| Path::new("previous").join(it.file_name()).join("authority")).chain(["authority".into()]);
         for directory in authorities.filter(|it| old.path.join(it).is_dir()) {
-            copy_files(&old.path.join(&directory), &path.join(&directory), &|_| true)?;
+            copy_files(&old.path.join(&directory), &path.join(&directory), &|name| {
+                keeps_peers || !name.starts_with("peer-")
+            })?;
         }
         files::write(&path.join("common.yaml"), restored(old.common()?, backup)?.text(), PUBLIC)?;
         let admin = Admin::open(&path)?;
@@ -221,7 +224,7 @@ impl<'a> Layout<'a> {
         admin.record(|ledger| self.add_revocations(ledger))?;
         // The old hosts and those of a rehearsal must not reach each other's peer ports. With shared keys, a rotation
         // is needed for that.
-        if !admin.has_shared_keys()? {
+        if !keeps_peers {
             let issuer = Issuer::generate(&issuer_file(&path, "peer"), &authority_name("peer"), None)?;
             write_authority(&path, "peer", &issuer, &issuer.added_to(b""))?;
             admin.record(Ledger::forget_hosts)?;

@@ -21,7 +21,8 @@ use proto::quoratepb::{ClientCertificate, MemberSurvey, SurveyRequest};
 use tls::{Issuer, authority_ids};
 
 use crate::admin::{
-    Admin, LIFETIME_DEFAULT, ROOT_USER, SIDES, authority_name, issuer_file, pair, read_authority, write_authority,
+    Admin, LIFETIME_DEFAULT, ROOT_USER, SIDES, authority_name, issuer_file, pair, read_authority, trusted_file,
+    write_authority,
 };
 use crate::error::{Error, Result, Warn, Warning, troubles};
 use crate::folders::{self, Folder};
@@ -114,7 +115,7 @@ pub async fn rotate(
                 users if checks == Checks::Required => return Err(Error::OldClients(users)),
                 users => warn(Warning::ClientsCutOff(users)),
             }
-            finish(admin).map(|()| Rotation::Finished)?
+            finish(admin, warn).map(|()| Rotation::Finished)?
         }
         Step::Finish if has_begun => return Err(Error::RotationInterrupted),
         Step::Finish => Rotation::NotInProgress,
@@ -175,7 +176,12 @@ fn successor(
         let reason = "old certificates would be valid for the new authority. It needs a new key, and must not be above an old one";
         return Err(Error::NotRotated(reason.to_owned()));
     }
-    let trusted = if side == "client" { admin.trusted_by_clients()? } else { admin.trusted(side)? };
+    // With shared keys, clients got only the authorities that the members trust.
+    let trusted = if side == "client" && !admin.has_shared_keys()? {
+        admin.trusted_by_clients()?
+    } else {
+        admin.trusted(side)?
+    };
     let mut refusal = None;
     for Folder { holder, names, .. } in folders.iter().filter(|folder| !folder.is_client()) {
         let issuer = issue::host_issuer(admin, &new, side, holder, names, LIFETIME_DEFAULT);
@@ -196,9 +202,12 @@ fn successor(
     }
 }
 
-fn finish(admin: &Admin) -> Result<()> {
+fn finish(admin: &Admin, warn: Warn<'_>) -> Result<()> {
     SIDES.into_iter().try_for_each(|side| {
         let (issuer, trusted) = finished(admin, side)?;
+        if authority_ids(trusted.as_bytes()).len() > 1 {
+            warn(Warning::OtherAuthorities(trusted_file(&admin.path, side)));
+        }
         write_authority(&admin.path, side, &issuer, &trusted)
     })
 }

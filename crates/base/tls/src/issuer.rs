@@ -282,7 +282,13 @@ impl Issuer {
     }
 
     fn unable(&self, refusal: &Refusal) -> SetupError {
-        SetupError::invalid(&self.path, format!("it cannot issue a valid certificate: {refusal}"))
+        let remedy = match refusal {
+            Refusal::Expired { .. } => {
+                ". If the clock is right, replace the authority; `etcdutl cluster rotate --force` does that"
+            }
+            _ => "",
+        };
+        SetupError::invalid(&self.path, format!("it cannot issue a valid certificate: {refusal}{remedy}"))
     }
 }
 

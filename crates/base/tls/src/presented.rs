@@ -1,8 +1,9 @@
 //! The facts about a verified chain that a member keeps after the handshake.
 
-use crate::holder::{Holder, HolderKind};
+use crate::holder::{Holder, HolderKind, parsed};
 use crate::issuer::{generated_name, key_id};
 use crate::verify::CertificateInfo;
+use aws_lc_rs::digest::{SHA256, digest};
 use rustls::pki_types::CertificateDer;
 use std::time::SystemTime;
 
@@ -37,7 +38,9 @@ impl Presented {
             // The first `etcdutl cluster` named no holder. Only the certificates of its members have hosts.
             let is_client = leaf.dns_names.is_empty() && leaf.ip_addresses.is_empty();
             let holder = Holder::new(HolderKind::Client, &leaf.common_name, 0);
-            holder.filter(|_| is_client && (is_generated || generated_name(anchor).is_some()))
+            holder.filter(|_| {
+                is_client && ((is_generated && has_derived_serial(&path[0])) || generated_name(anchor).is_some())
+            })
         });
         Presented {
             user: holder.as_ref().map_or(&leaf.common_name, |holder| &holder.name).clone(),
@@ -71,5 +74,34 @@ impl Presented {
             anchor: words.next()?.to_owned(),
             connected_at: words.next()?.parse().ok()?,
         })
+    }
+}
+
+/// Whether the serial number follows from the key, as in all certificates of `etcdutl cluster`. Below an authority that
+/// was put into the folders by hand, nothing else tells them from those that the company has issued.
+fn has_derived_serial(certificate: &CertificateDer<'_>) -> bool {
+    // The first bytes can differ, because a serial number is positive and has no leading zeros.
+    parsed(certificate).is_some_and(|it| {
+        it.raw_serial().ends_with(&digest(&SHA256, &it.subject_pki.subject_public_key.data).as_ref()[4..20])
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_common_name_is_a_holder_only_in_a_generated_cluster_and_its_own_certificates() {
+        let holder = |(serial, is_generated): (Option<u64>, bool)| {
+            let mut parameters = rcgen::CertificateParams::default();
+            parameters.distinguished_name.push(rcgen::DnType::CommonName, "app");
+            parameters.serial_number = serial.map(Into::into);
+            let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+            Presented::of(std::slice::from_ref(certificate.der()), is_generated).holder
+        };
+        assert_eq!(
+            [(None, true), (None, false), (Some(7), true)].map(holder),
+            [Holder::parse("client/app/0"), None, None]
+        );
     }
 }

@@ -27,7 +27,9 @@ impl Issuer {
     /// Whether a file of trusted authorities has both its authority and another generation of it.
     pub fn is_trusted_with_predecessor(&self, trusted: &[u8]) -> bool {
         let trusted = certificates(trusted);
-        trusted.contains(self.authority()) && trusted.iter().any(|other| self.is_other_generation(other))
+        let is_crossed = |other| other != self.authority() && self.has_predecessor() && self.leads_to(other, &[]);
+        trusted.contains(self.authority())
+            && trusted.iter().any(|other| self.is_other_generation(other) || is_crossed(other))
     }
 
     /// Whether those with this file of trusted authorities accept its certificates, or did so before it expired.

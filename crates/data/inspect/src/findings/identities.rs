@@ -21,7 +21,7 @@ pub fn identities_of(member: &MemberSurvey) -> Option<&Identities> {
 /// Adapts advice about members to a cluster of `etcdutl cluster init`, in which each host needs a folder.
 pub(super) fn for_folders(members: &[MemberSurvey], mut finding: Finding) -> Finding {
     if members.iter().filter_map(identities_of).any(|it| !it.host.is_empty()) {
-        if finding.command.starts_with("etcdctl member add NAME") {
+        if finding.command.contains(" member add NAME") {
             "etcdutl cluster add-member NAME=HOST".clone_into(&mut finding.command);
         } else if finding.advice.contains("member replace") {
             finding

@@ -104,6 +104,7 @@ async fn a_restore_brings_back_no_removed_user_and_trusts_no_old_host() {
     assert!(output.contains("lacks the user app") && output.contains("gone is skipped"), "{output}");
     assert_eq!(setup.admin("etcdctl user list").await, "root\n");
     setup.refused("cmp old/m1/authority/peer-ca.pem cluster/m1/authority/peer-ca.pem", "differ").await;
+    setup.refused("etcdutl cluster renew old/m1", "another cluster").await;
 }
 
 #[tokio::test]
