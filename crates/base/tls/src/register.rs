@@ -11,6 +11,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
+use tokio::sync::watch;
 
 /// The number of clients' certificates that are remembered. Those that expire last are dropped first.
 const CLIENTS_MAX: usize = 1024;
@@ -21,6 +22,7 @@ pub struct Register {
     /// Whether the member has the configuration of `etcdutl cluster init`.
     pub(crate) is_generated: bool,
     state: Mutex<State>,
+    changes: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +64,16 @@ impl Register {
     /// The known hosts and all revocations.
     pub fn ledger(&self) -> Ledger {
         self.state.lock().ledger.clone()
+    }
+
+    /// Reports each later [`Register::announce`].
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Says that the replicated roles have changed, so that the copies of the ledger may differ.
+    pub fn announce(&self) {
+        self.changes.send_replace(());
     }
 
     /// Adds the entries of a ledger, and ends the connections that it revokes.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
 use tls::{HolderKind, LEDGER_FILE, Ledger, Presented, Register, SetupError};
 
+/// Nothing reports that an operator has replaced a file. Handshakes are also gathered for this time.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 const ERROR_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
@@ -50,8 +51,10 @@ impl Records {
     /// Runs until shutdown.
     pub async fn keep(self, register: Arc<Register>) {
         let mut errors = Throttle::new(ERROR_INTERVAL);
+        let mut changes = register.changes();
         loop {
-            tokio::time::sleep(SAVE_INTERVAL).await;
+            // A revocation is saved at once.
+            let _ = tokio::time::timeout(SAVE_INTERVAL, changes.changed()).await;
             let (records, register) = (self.clone(), register.clone());
             // Files may be on a disk that hangs.
             let Ok(saved) = tokio::task::spawn_blocking(move || records.save(&register)).await else { return };

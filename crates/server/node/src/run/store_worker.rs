@@ -333,11 +333,13 @@ impl Worker {
 }
 
 impl Context {
-    /// Logs how the users and roles of `next` differ from the published ones, and enforces new revocations.
-    fn report_auth(&self, next: &View<OsDisk>) {
+    /// Logs how the users and roles of `next` differ from the published ones, and enforces new revocations. Then calls
+    /// `publish`.
+    fn report_auth(&self, next: View<OsDisk>, publish: impl FnOnce(View<OsDisk>)) {
         let published = self.view.load();
         let (before, after) = (published.auth(), next.auth());
-        if before.revision() != after.revision() || before.is_enabled() != after.is_enabled() {
+        let has_changed = before.revision() != after.revision() || before.is_enabled() != after.is_enabled();
+        if has_changed {
             auth_log::log_changes(before, after);
             let roles = before.role_changes(after).filter_map(|[_, new]| Some(&new?.name));
             self.certificates.merge(&tls::Ledger::of_roles(roles));
@@ -345,20 +347,23 @@ impl Context {
         if after.is_enabled() && !before.is_enabled() {
             telemetry::slow::forget_keys();
         }
+        drop(published);
+        publish(next);
+        if has_changed {
+            self.certificates.announce();
+        }
     }
 
     fn execute(&self, effect: Effect<OsDisk>) {
         match effect {
             Effect::Auth(changes) => self.tokens.apply(&changes),
             Effect::Publish(view, events) => {
-                self.report_auth(&view);
-                self.hub.publish(&self.view, view, events);
+                self.report_auth(view, |view| self.hub.publish(&self.view, view, events));
             }
             Effect::Replace(view) => {
                 // The snapshot may hide entries that revoke tokens.
                 self.tokens.clear();
-                self.report_auth(&view);
-                self.hub.replace(&self.view, view);
+                self.report_auth(view, |view| self.hub.replace(&self.view, view));
             }
             Effect::Leases(changes) => drop(self.keeper.send(KeeperInput::Leases(changes))),
             Effect::ReplaceLeases(view) => drop(self.keeper.send(KeeperInput::Reset(view))),

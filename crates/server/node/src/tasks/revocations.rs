@@ -4,10 +4,11 @@ use crate::handle::Handle;
 use std::time::Duration;
 use tls::{Holder, HolderKind};
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until shutdown. The member must have been published.
 pub async fn replicate_revocations(handle: Handle) {
+    let mut changes = handle.settings().certificates.changes();
     loop {
         let ledger = handle.settings().certificates.ledger();
         // The ledger may be that of another cluster, and must not cut off a member that has no later host.
@@ -16,8 +17,9 @@ pub async fn replicate_revocations(handle: Handle) {
                 && handle.view().roster().members().any(|member| member.name == it.name)
                 && ledger.valid(HolderKind::Host).all(|host| host.name != it.name)
         };
+        let is_missing = |it: &Holder| handle.with_auth(|auth| auth.role(&it.revocation()).is_none());
         for holder in ledger.revocations() {
-            if handle.with_auth(|auth| auth.role(&holder.revocation()).is_none())
+            if is_missing(&holder)
                 && !is_in_use(&holder)
                 && let Err(error) = handle.revoke(&holder).await
             {
@@ -25,6 +27,10 @@ pub async fn replicate_revocations(handle: Handle) {
                 break;
             }
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        if ledger.revocations().any(|it| is_missing(&it)) {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        } else if changes.changed().await.is_err() {
+            return;
+        }
     }
 }
