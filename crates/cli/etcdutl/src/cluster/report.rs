@@ -130,7 +130,8 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
     size_advice(members as u64).iter().for_each(|advice| out::warning(advice));
     out::line(&format!(
         "Removed {name}, and revoked the certificates of its host.\n\n\
-         1. Stop its member, and delete its folder. If the host was stolen, also run `etcdutl cluster rotate`.\n\
+         1. Stop its member, and delete its folder. If the host was stolen, also run `etcdutl cluster rotate`.\n   \
+         If it had credentials of an archive, replace them: they can still delete it.\n\
          2. Give each host the etcd.yaml of its folder, and each application its file `endpoints`.\n\
          3. Replace your backup of the admin folder, and load the new endpoints:\n\n     . {}",
         word(&admin.path().join("env")),

@@ -27,8 +27,8 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Writes the folders of a new cluster with the data of an archive or a snapshot file. It shows what it will restore, and
 asks first. The cluster gets a new token, and a revision above all that clients can have seen. No host is contacted.
 
-With the old admin folder, the cluster keeps its authorities and settings, and the members default to the old ones.
-Without it, the cluster gets new authorities, as from `cluster init`.
+With the old admin folder, the cluster keeps its settings and the clients' authority, and the members default to the old
+ones. Without it, clients need new certificates. The authority between members is always new.
 
 Examples:
   etcdutl cluster restore s3://backups/etcd --admin prod/admin --output restored --time '10m ago'

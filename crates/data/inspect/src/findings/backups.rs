@@ -36,7 +36,8 @@ pub(super) fn risks(
         (!names.is_empty()).then(|| list(&names))
     };
     let unencrypted = names(|it| it.is_unencrypted).map(|names| {
-        let evidence = format!("there is no recipient on {names}; whoever can read the archive can read all keys");
+        let evidence =
+            format!("--archive-args has no --recipient on {names}; whoever can read the archive can read all keys");
         let advice = "Add --recipient with a public key of age to --archive-args, and restart one member at a time";
         report("unencrypted-archive", Warning, "the archive is not encrypted", evidence, advice)
     });
