@@ -14,6 +14,7 @@ mod exits;
 mod forwarded;
 mod health;
 mod leases;
+mod pacer;
 mod proposals;
 mod reads;
 mod rejection;
@@ -34,6 +35,7 @@ use raft::{
     SnapshotOutcome,
 };
 use std::collections::VecDeque;
+use std::time::Duration;
 
 pub use bounds::Bounds;
 pub use config::{Config, Timing};
@@ -49,6 +51,10 @@ pub use status::{Stall, Status, Transfer, TransferReason};
 /// term.
 const TERM_BINDING_TICKS: u64 = 2;
 
+/// Proposals of this number or total size do not wait for more, because they cost more than their round.
+const GATHERED_MAX: usize = 256;
+const GATHERED_BYTES_MAX: usize = 512 << 10;
+
 /// An input to Core.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "most inputs are messages, and boxing each would cost more")]
@@ -57,6 +63,8 @@ pub enum Input {
     Tick,
     /// A heartbeat interval divided by [`raft::SUBTICKS_PER_TICK`] has passed. See [`Core::needs_subticks`].
     Subtick,
+    /// The time of a monotonic clock. It only paces rounds, see [`Core::deadline`].
+    Time(Duration),
     /// A message from another member.
     Message(Message),
     /// A proposal from a client or from Keeper.
@@ -220,6 +228,8 @@ pub struct Core {
     raft: Raft,
     config: Config,
     ticks: u64,
+    now: Duration,
+    pacer: pacer::Pacer,
     output: raft::Output,
     /// The configuration after the last applied change.
     conf_state: ConfState,
@@ -298,6 +308,8 @@ impl Core {
             rollback: rollback::Detector::default(),
             second_leader: second_leader::Guard::default(),
             ticks: 0,
+            now: Duration::ZERO,
+            pacer: pacer::Pacer::default(),
             raft,
             config,
         }
@@ -317,6 +329,7 @@ impl Core {
         match input {
             Input::Tick => self.tick(),
             Input::Subtick => self.raft.subtick(),
+            Input::Time(now) => self.now = now,
             Input::Message(message) => self.receive(message),
             Input::Propose(proposal) => self.proposals.wait(proposal, self.ticks),
             Input::ProposeChange(request, kind, data) => {
@@ -364,14 +377,22 @@ impl Core {
         if self.second_leader.drops(&message, &self.raft, self.ticks * self.config.tick_ms) {
             return;
         }
+        if message.kind == MessageKind::Prop && self.raft.role() == Role::Leader {
+            if !self.forwarded.has_capacity(&message, &self.config.bounds) {
+                self.propose_forwarded();
+            }
+            return self.forwarded.put(message, self.ticks, &self.config.bounds);
+        }
+        self.accept(message);
+    }
+
+    /// Handles a message that need not wait for the next round.
+    fn accept(&mut self, message: Message) {
         let has_entries = matches!(message.kind, MessageKind::App | MessageKind::Prop) && !message.entries.is_empty();
         if has_entries && self.is_behind() {
             // Drop the message as if the network had lost it. A leader resends entries, and a forwarded proposal times
             // out.
             return;
-        }
-        if message.kind == MessageKind::Prop && self.raft.is_transferring() {
-            return self.forwarded.put(message, self.ticks, &self.config.bounds);
         }
         let changes = message.entries.iter().any(|entry| entry.kind.is_change());
         if message.kind == MessageKind::Prop && changes && self.raft.role() == Role::Leader {
@@ -402,7 +423,11 @@ impl Core {
     pub fn take(&mut self, outputs: &mut Outputs) {
         // This comes first, so that a round started for a new leader is not mistaken for one of the previous leader.
         self.update_leader();
-        self.propose_waiting(outputs);
+        self.pacer.finish(self.now, self.finished());
+        if self.deadline().is_none() {
+            self.propose_waiting(outputs);
+        }
+        self.pacer.begin(self.now, self.raft.commit(), self.raft.last_index());
         self.reads.start(&mut self.raft, self.ticks);
         self.raft.take(&mut self.output);
         let raft::Output { messages, appends, committed, restore, reads, fetches, .. } = &mut self.output;
@@ -484,15 +509,26 @@ impl Core {
         self.rollback.found
     }
 
-    /// Whether confirmed reads, renewals or superseded proposals wait only for Store to apply entries.
+    /// Whether confirmed reads, renewals, superseded proposals or the end of a round wait for Store to apply entries.
     pub fn waits_for_applied(&self) -> bool {
-        self.reads.wait_for_applied() || self.sent.wait_for_applied() || self.leases.wait_for_applied()
+        self.reads.wait_for_applied()
+            || self.sent.wait_for_applied()
+            || self.leases.wait_for_applied()
+            || (self.raft.role() == Role::Leader && self.pacer.has_round())
     }
 
     /// Whether some followers have not been sent the commit index. The driver must then step [`Input::SendCommits`]
     /// unless another input arrives soon.
     pub fn has_unsent_commits(&self) -> bool {
         self.raft.has_deferred_commits()
+    }
+
+    /// While proposals gather behind a round, the time at which the driver must step [`Input::Time`].
+    pub fn deadline(&self) -> Option<Duration> {
+        let (bounds, bytes) = (self.config.bounds, self.proposals.waiting_bytes() + self.forwarded.bytes());
+        let may_grow = self.proposals.waiting() < GATHERED_MAX.min(bounds.held)
+            && (1..GATHERED_BYTES_MAX.min(bounds.held_bytes)).contains(&bytes);
+        self.pacer.holds_until(self.now).filter(|_| may_grow && self.may_propose())
     }
 
     /// Whether a fast election is in progress. The driver must then step [`Input::Subtick`] in addition to the ticks.
@@ -607,14 +643,24 @@ impl Core {
         }
     }
 
-    /// Proposes the queued proposals, or rejects them.
-    fn propose_waiting(&mut self, outputs: &mut Outputs) {
+    /// The last entry whose round has ended on this member. A follower's part is its write, so that its proposals travel
+    /// with the acknowledgement.
+    fn finished(&self) -> Index {
+        if self.raft.role() == Role::Leader { self.applied } else { self.raft.durable_index() }
+    }
+
+    fn propose_forwarded(&mut self) {
         while self.raft.leader_id() != MemberId::NONE
             && !self.raft.is_transferring()
             && let Some(message) = self.forwarded.next()
         {
-            self.receive(message);
+            self.accept(message);
         }
+    }
+
+    /// Proposes the queued proposals, or rejects them.
+    fn propose_waiting(&mut self, outputs: &mut Outputs) {
+        self.propose_forwarded();
         self.propose_changes();
         if self.proposals.is_empty() {
             return;
@@ -664,6 +710,7 @@ impl Core {
         if leader != MemberId::NONE && self.led_since.0 != self.raft.term() {
             self.led_since = (self.raft.term(), self.ticks);
             self.health.begin_term(self.raft.term());
+            self.pacer.reset(self.raft.last_index());
         }
         self.is_replacing = self.raft.is_replacing_leader();
         self.leases.track_leader(&self.raft, self.conf_state.voters.len(), self.ticks, &self.config);

@@ -277,6 +277,11 @@ impl Raft {
         self.tail.last_index()
     }
 
+    /// The index of the last entry that is durable on this member.
+    pub fn durable_index(&self) -> Index {
+        self.tail.durable()
+    }
+
     /// Starts a read round. The result is a [`ReadReady`] with the same context. It may never arrive, so the caller
     /// retries with a new context after a timeout and after every leader change.
     ///

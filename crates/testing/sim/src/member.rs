@@ -63,6 +63,8 @@ pub struct Member {
     pub sync_busy: bool,
     /// A subtick is scheduled.
     pub awaits_subtick: bool,
+    /// Core's last deadline for which an event was scheduled.
+    pub deadline: Option<Micros>,
     /// The index file that is being written.
     index: Option<IndexWriter<SimDisk>>,
     /// The segment that is being scrubbed.
@@ -228,6 +230,7 @@ impl Member {
             sweep: None,
             sync_busy: false,
             awaits_subtick: false,
+            deadline: None,
             index: None,
             scrub: None,
             ids: IdGenerator::new(identity.member_id, id_seed),

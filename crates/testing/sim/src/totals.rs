@@ -84,6 +84,7 @@ impl Totals {
             (limit_hits.tails, "a full tail"),
             (limit_hits.held, "too many held proposals"),
             (limit_hits.slices, "a full slice of history"),
+            (limit_hits.paced, "a paced round"),
         ];
         counts.into_iter().filter(|(count, _)| *count == 0).map(|(_, name)| name).collect()
     }

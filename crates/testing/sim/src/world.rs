@@ -359,6 +359,7 @@ impl World {
         }
         match event {
             Event::Tick(slot, incarnation) => self.tick(slot, incarnation),
+            Event::Deadline(slot, incarnation) => self.deadline(slot, incarnation),
             Event::Subtick(slot, incarnation) => self.subtick(slot, incarnation),
             Event::Down(slot, incarnation, id) => self.down(slot, incarnation, id),
             Event::Log(slot, incarnation) => self.write_log(slot, incarnation),

@@ -1,7 +1,7 @@
-//! Queues proposals that peers forward during a leadership transfer.
+//! Queues proposals that peers forward to the leader, until its next round.
 //!
-//! Raft accepts no proposals during a transfer, and the senders do not resend them. They wait here until the transfer
-//! ends and there is a leader.
+//! Raft accepts no proposals during a transfer, and the senders do not resend them. They then wait here until the
+//! transfer ends and there is a leader.
 
 use super::Bounds;
 use raft::Message;
@@ -16,13 +16,19 @@ pub(super) struct ForwardedQueue {
 impl ForwardedQueue {
     /// Queues a message. If the queue is full, drops it as raft would have.
     pub fn put(&mut self, message: Message, now_ticks: u64, bounds: &Bounds) {
-        let bytes = bytes(&message);
-        let has_capacity =
-            self.messages.len() < bounds.held && (self.messages.is_empty() || self.bytes + bytes <= bounds.held_bytes);
-        if has_capacity {
-            self.bytes += bytes;
+        if self.has_capacity(&message, bounds) {
+            self.bytes += bytes(&message);
             self.messages.push_back((message, now_ticks));
         }
+    }
+
+    pub fn has_capacity(&self, message: &Message, bounds: &Bounds) -> bool {
+        self.messages.is_empty()
+            || (self.messages.len() < bounds.held && self.bytes + bytes(message) <= bounds.held_bytes)
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Drops the messages that have timed out.

@@ -3,6 +3,7 @@
 mod harness;
 mod health;
 mod lost_leaders;
+mod pacing;
 mod rollback;
 
 use bytes::Bytes;

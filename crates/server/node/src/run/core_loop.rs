@@ -58,6 +58,8 @@ pub struct Driver {
     outputs: Outputs,
     published: Arc<Status>,
     raft_log: RaftLogger,
+    /// The zero of Core's time.
+    epoch: Instant,
 }
 
 impl Driver {
@@ -76,6 +78,7 @@ impl Driver {
             outputs: Outputs::default(),
             published,
             raft_log: RaftLogger::default(),
+            epoch: Instant::now(),
         }
     }
 
@@ -132,6 +135,7 @@ impl Consumer for Driver {
             return false;
         }
         let Driver { core, batch, outputs, .. } = self;
+        core.step(Input::Time(self.epoch.elapsed()));
         batch.reports.drain(..).for_each(|input| core.step(input));
         batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
         if !batch.requests.is_empty() {
@@ -155,6 +159,10 @@ impl Consumer for Driver {
 
     fn needs_subticks(&self) -> bool {
         self.core.needs_subticks()
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.core.deadline().map(|due| self.epoch + due)
     }
 
     fn raft_status(&self) -> raft::Status {

@@ -53,6 +53,8 @@ pub trait Consumer: Send {
     fn waits_for_applied(&self) -> bool;
     /// Whether Core needs subticks.
     fn needs_subticks(&self) -> bool;
+    /// The time at which Core needs a round even without input.
+    fn deadline(&self) -> Option<Instant>;
     /// Raft's full status.
     fn raft_status(&self) -> raft::Status;
 }
@@ -64,6 +66,10 @@ struct CoreQueue {
     waits_for_applied: bool,
     /// Core needs subticks.
     needs_subticks: bool,
+    /// See [`Consumer::deadline`].
+    deadline: Option<Instant>,
+    /// The time at which the core thread wakes up, while it sleeps.
+    sleeps_until: Option<Instant>,
 }
 
 impl Queue for CoreQueue {
@@ -195,7 +201,7 @@ impl Inbox {
         self.combiner.lock().close();
     }
 
-    /// Blocks the core thread until Core is handed over, `deadline` passes or the inbox is closed.
+    /// Blocks the core thread until it must run Core, `deadline` passes or the inbox is closed.
     pub fn wait(&self, deadline: Instant) -> Wakeup {
         let mut queue = self.combiner.lock();
         loop {
@@ -205,11 +211,18 @@ impl Inbox {
             if queue.accept_hand_over() {
                 return Wakeup::HandedOver;
             }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            let now = Instant::now();
+            // Another owner sets the deadline again after its round, if Core still has one.
+            if queue.deadline.take_if(|due| *due <= now).is_some() && queue.try_acquire() {
+                return Wakeup::HandedOver;
+            }
+            if deadline <= now {
                 return Wakeup::Deadline;
             }
-            queue = queue.wait_timeout(left);
+            let until = queue.deadline.map_or(deadline, |due| due.min(deadline));
+            queue.sleeps_until = Some(until);
+            queue = queue.wait_timeout(until - now);
+            queue.sleeps_until = None;
         }
     }
 
@@ -270,6 +283,10 @@ impl Inbox {
                 queue.close();
             }
             queue.waits_for_applied = consumer.waits_for_applied();
+            queue.deadline = consumer.deadline();
+            if queue.deadline.is_some_and(|due| queue.sleeps_until.take_if(|until| due < *until).is_some()) {
+                queue.wake();
+            }
             let had_subticks = std::mem::replace(&mut queue.needs_subticks, consumer.needs_subticks());
             if queue.needs_subticks && !had_subticks && !queue.is_closed() {
                 // This wakes the core thread, which is waiting for the next tick.
@@ -340,6 +357,10 @@ mod tests {
             (self.1)(std::mem::take(&mut self.0).reports.len())
         }
 
+        fn deadline(&self) -> Option<Instant> {
+            None
+        }
+
         fn waits_for_applied(&self) -> bool {
             false
         }
@@ -363,6 +384,18 @@ mod tests {
         inbox.run();
         assert!(inbox.needs_subticks());
         assert_eq!(inbox.wait(Instant::now()), Wakeup::Deadline);
+    }
+
+    #[test]
+    fn the_core_thread_runs_a_round_at_the_deadline_of_core() {
+        let inbox = Inbox::default();
+        let (sender, rounds) = mpsc::channel();
+        inbox.open(Box::new(FakeCore(Batch::default(), move |count| sender.send(count).is_ok(), false)));
+        let soon = |millis| Instant::now() + std::time::Duration::from_millis(millis);
+        inbox.combiner.lock().deadline = Some(soon(1));
+        assert_eq!(inbox.wait(soon(60_000)), Wakeup::HandedOver);
+        inbox.run();
+        assert_eq!((rounds.try_recv(), inbox.wait(Instant::now())), (Ok(0), Wakeup::Deadline));
     }
 
     #[test]

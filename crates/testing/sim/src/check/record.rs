@@ -163,18 +163,21 @@ pub struct LimitHits {
     pub held: u64,
     /// Slices of Hub's history.
     pub slices: u64,
+    /// Rounds that waited for the one in flight.
+    pub paced: u64,
 }
 
 impl LimitHits {
     /// Adds the counts of `other`.
     pub fn add(&mut self, other: &LimitHits) {
-        let LimitHits { batches, frames, tails, retained, held, slices } = *other;
+        let LimitHits { batches, frames, tails, retained, held, slices, paced } = *other;
         self.batches += batches;
         self.frames += frames;
         self.tails += tails;
         self.retained += retained;
         self.held += held;
         self.slices += slices;
+        self.paced += paced;
     }
 }
 

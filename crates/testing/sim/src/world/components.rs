@@ -225,6 +225,7 @@ impl World {
                 return self.halt_after_rollback(slot, rollback);
             }
             let mut outputs = Outputs::default();
+            member.core.step(Input::Time(std::time::Duration::from_micros(monotonic)));
             member.core.take(&mut outputs);
             check::queues::held(&member.core, &member.tuning.core);
             check::raft::commits(&mut self.record.raft, &member.core);
@@ -242,8 +243,29 @@ impl World {
         }
         self.begin_work(slot);
         self.schedule_subtick(slot);
+        self.schedule_deadline(slot, monotonic);
         self.complete_renewals(slot);
         self.notify_watchers(slot);
+    }
+
+    fn schedule_deadline(&mut self, slot: usize, monotonic: Micros) {
+        let machine = &mut self.slots[slot];
+        let Some(member) = machine.alive.as_mut() else { return };
+        let Some(due) = member.core.deadline().map(|due| due.as_micros() as Micros + 1) else { return };
+        if member.deadline.replace(due) != Some(due) {
+            let (from, event) = (self.now.max(machine.frozen.until), Event::Deadline(slot, machine.incarnation));
+            self.record.counts.limit_hits.paced += 1;
+            self.at(from + due.saturating_sub(monotonic), event);
+        }
+    }
+
+    pub(super) fn deadline(&mut self, slot: usize, incarnation: u32) {
+        let Some(member) = self.running(slot, incarnation) else { return };
+        // A slow clock may not have reached the deadline yet.
+        member.deadline = None;
+        if member.core.deadline().is_some() {
+            self.dispatch(slot);
+        }
     }
 
     /// Proposes a request without a waiting client, if the member is running. Returns the request id.

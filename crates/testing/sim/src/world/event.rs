@@ -11,6 +11,8 @@ use std::rc::Rc;
 pub(super) enum Event {
     Tick(usize, u32),
     Subtick(usize, u32),
+    /// Core's deadline has passed.
+    Deadline(usize, u32),
     /// The transport reports that the member with this id is down.
     Down(usize, u32, MemberId),
     Log(usize, u32),
@@ -60,6 +62,7 @@ impl Event {
         match self {
             Event::Tick(slot, _)
             | Event::Subtick(slot, _)
+            | Event::Deadline(slot, _)
             | Event::Down(slot, ..)
             | Event::Log(slot, _)
             | Event::Store(slot, _)

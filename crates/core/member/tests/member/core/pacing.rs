@@ -1,0 +1,85 @@
+//! Proposals gather behind the round in flight, but only while load makes rounds long.
+
+use super::harness::*;
+use member::core::{Input, Proposal};
+use member::ids::MemberId;
+use raft::MessageKind;
+use std::time::Duration;
+
+/// A cluster whose first round took `shortest` milliseconds, and whose later ones took `usual`. Also returns the time.
+fn measured(shortest: u64, usual: u64) -> (Cluster, Duration) {
+    let (mut cluster, mut now) = (Cluster::with_leader(3), Duration::ZERO);
+    for id in 100..130 {
+        cluster.at(1).propose(id);
+        now += Duration::from_millis(if id == 100 { shortest } else { usual });
+        cluster.at(1).step(Input::Time(now));
+        cluster.deliver();
+    }
+    cluster.nodes.values_mut().for_each(|node| node.applied.clear());
+    (cluster, now)
+}
+
+/// The number of entries in each undelivered append for member 2.
+fn rounds(cluster: &mut Cluster) -> Vec<usize> {
+    let appends = cluster.at(1).sent.iter().filter(|it| it.kind == MessageKind::App && it.to == MemberId(2));
+    appends.map(|it| it.entries.len()).collect()
+}
+
+#[test]
+fn a_busy_leader_sends_local_and_forwarded_proposals_when_the_round_ends() {
+    let (mut cluster, _) = measured(1, 4);
+    (1..=4).for_each(|id| cluster.at(1).propose(id));
+    cluster.at(3).propose(5);
+    let forwarded = cluster.at(3).sent.remove(0);
+    cluster.at(1).step(Input::Message(forwarded));
+    assert_eq!(rounds(&mut cluster), [1, 1]);
+    cluster.deliver();
+    assert!(cluster.delivered.iter().any(|it| it.kind == MessageKind::App && it.entries.len() == 3));
+    assert_eq!((cluster.at(2).commands().len(), cluster.at(1).core.deadline()), (5, None));
+}
+
+#[test]
+fn distant_members_keep_their_pipeline() {
+    let (mut cluster, _) = measured(20, 30);
+    (1..=5).for_each(|id| cluster.at(1).propose(id));
+    assert_eq!(rounds(&mut cluster), [1; 5]);
+}
+
+#[test]
+fn nothing_waits_for_a_round_that_is_older_than_10_ms() {
+    let (mut cluster, now) = measured(1, 4);
+    (1..=5).for_each(|id| cluster.at(1).propose(id));
+    let deadline = now + Duration::from_millis(10);
+    assert_eq!(cluster.at(1).core.deadline(), Some(deadline));
+    cluster.at(1).step(Input::Time(deadline));
+    cluster.at(1).propose(6);
+    assert_eq!(rounds(&mut cluster), [1, 1, 3, 1]);
+}
+
+#[test]
+fn a_lone_client_of_a_follower_does_not_wait_for_a_slow_leader() {
+    let (mut cluster, _) = measured(1, 4);
+    cluster.at(1).hold_log = true;
+    for id in 1..=5 {
+        cluster.at(2).propose(id);
+        cluster.deliver();
+        assert_eq!(cluster.at(2).commands().len() as u64, id);
+    }
+}
+
+#[test]
+fn a_large_proposal_ends_the_wait() {
+    let (mut cluster, _) = measured(1, 4);
+    (1..=3).for_each(|id| cluster.at(1).propose(id));
+    cluster.at(1).step(Input::Propose(Proposal { data: vec![0; 512 << 10].into(), ..proposal(4) }));
+    assert_eq!(rounds(&mut cluster), [1, 1, 2]);
+}
+
+#[test]
+fn gathered_proposals_survive_a_transfer() {
+    let (mut cluster, _) = measured(1, 4);
+    (1..=5).for_each(|id| cluster.at(1).propose(id));
+    cluster.at(1).step(Input::Transfer(MemberId(2)));
+    cluster.ticks(3);
+    assert_eq!((cluster.at(1).core.status().leader, cluster.at(1).commands().len()), (MemberId(2), 5));
+}
