@@ -157,7 +157,7 @@ where
                 self.unanswered = None;
             }
             // Without this, the queues would stay as they are if the output was full before the write.
-            let has_output = written.is_ready() && !shared.http2.output().is_empty();
+            let has_output = written.is_ready() && shared.http2.encode_queued();
             shared.wake_writers();
             self.admit(&mut shared, context);
             shared.count_unsent();

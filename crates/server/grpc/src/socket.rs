@@ -3,7 +3,7 @@
 //! All connections of a thread read into the same buffer. A connection keeps only the input that it has not consumed.
 
 use std::cell::RefCell;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
@@ -74,21 +74,32 @@ impl<I: AsyncRead + AsyncWrite + Unpin> Socket<I> {
     /// Tokio's budget does not apply, because responses would wait for the next poll when the calls have used it up.
     pub fn poll_write(&mut self, context: &mut Context<'_>, http2: &mut Connection) -> Poll<io::Result<bool>> {
         pin!(unconstrained(std::future::poll_fn(|context| {
-            let output = http2.output();
             let mut sent = 0;
-            let written = self.poll_write_all(context, output, &mut sent);
+            let written = http2.with_output(|slices| self.poll_write_all(context, slices, &mut sent));
             http2.advance(sent);
             written.map_ok(|()| sent > 0)
         })))
         .poll(context)
     }
 
-    fn poll_write_all(&mut self, context: &mut Context<'_>, bytes: &[u8], sent: &mut usize) -> Poll<io::Result<()>> {
-        while *sent < bytes.len() {
-            match ready!(Pin::new(&mut self.stream).poll_write(context, &bytes[*sent..]))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                count => *sent += count,
+    fn poll_write_all(
+        &mut self,
+        context: &mut Context<'_>,
+        mut slices: &mut [IoSlice<'_>],
+        sent: &mut usize,
+    ) -> Poll<io::Result<()>> {
+        while !slices.is_empty() {
+            let stream = Pin::new(&mut self.stream);
+            let written = match &*slices {
+                [bytes] => stream.poll_write(context, bytes),
+                several => stream.poll_write_vectored(context, several),
+            };
+            let count = ready!(written)?;
+            if count == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
+            *sent += count;
+            IoSlice::advance_slices(&mut slices, count);
             self.is_flushed = false;
         }
         if !self.is_flushed {

@@ -3,6 +3,8 @@
 //! Data that fits into one frame and both windows is encoded at once. All other data waits in the queue of its stream.
 //! Those streams take turns of one frame each.
 
+use std::io::IoSlice;
+
 use bytes::{Buf, Bytes};
 
 use super::Connection;
@@ -70,7 +72,7 @@ impl Connection {
             stream.send_credit -= bytes as i64;
             self.send_window -= bytes as i64;
             if bytes > 0 || is_end {
-                self.output.data(id, prefix.chain(&body[..]), is_end);
+                self.output.data(id, prefix, body, is_end);
             }
         } else if bytes > 0 || is_end {
             self.queued_bytes += bytes;
@@ -115,12 +117,25 @@ impl Connection {
 
     /// Encodes queued data, and returns the bytes to send next. If there are none, nothing can be sent now.
     pub fn output(&mut self) -> &[u8] {
+        self.encode_queued();
+        self.output.unsent()
+    }
+
+    /// Like [`Connection::output`], but passes the bytes to `write` in slices, and so does not copy long payloads. No
+    /// slice is empty. [`Connection::advance`] must follow, even if nothing was sent.
+    pub fn with_output<T>(&mut self, write: impl FnOnce(&mut [IoSlice<'_>]) -> T) -> T {
+        self.encode_queued();
+        self.output.with_slices(write)
+    }
+
+    /// Encodes queued data, and returns whether there is output.
+    pub fn encode_queued(&mut self) -> bool {
         while self.output.accepts_data() {
             let unblocked = if self.send_window > 0 { self.blocked.pop_front() } else { None };
             let Some(id) = unblocked.or_else(|| self.scheduled.pop_front()) else { break };
             self.take_turn(id);
         }
-        self.output.unsent()
+        self.output.unsent_bytes() > 0
     }
 
     /// Removes the first `count` bytes of the output, which were sent.
@@ -166,7 +181,9 @@ impl Connection {
                 let window = stream_window.min(self.send_window).clamp(0, PAYLOAD_BYTES_MAX as i64);
                 let bytes = data.remaining().min(window as usize);
                 let is_consumed = bytes == data.remaining();
-                self.output.data(id, data.take(bytes), is_last && is_consumed);
+                let prefix_bytes = bytes.min(data.first_ref().len());
+                let prefix = data.first_mut().split_to(prefix_bytes);
+                self.output.data(id, &prefix, data.last_mut().split_to(bytes - prefix_bytes), is_last && is_consumed);
                 stream.send_credit -= bytes as i64;
                 self.send_window -= bytes as i64;
                 is_consumed

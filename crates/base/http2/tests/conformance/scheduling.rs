@@ -122,3 +122,28 @@ fn section_8_1_an_abandoned_stream_sends_a_complete_response_and_cancels_any_oth
         assert_eq!((peer.connection.stream_count(), peer.connection.queued_bytes()), (0, 0));
     }
 }
+
+#[test]
+fn a_long_payload_is_written_from_its_message_and_released_by_any_write() {
+    let message: bytes::Bytes = (0..45_000u32).map(|number| (number % 251) as u8).collect();
+    let sending = || {
+        let mut peer = three_streams();
+        peer.connection.send_data(1, b"first", message.clone(), EndStream::Yes);
+        peer.connection.send_data(3, b"second", message.slice(..9_000), EndStream::Yes);
+        peer.connection.send_data(5, &[], body(10), EndStream::Yes);
+        assert!(peer.connection.encode_queued());
+        peer.connection.ping();
+        peer.connection
+    };
+    let expected = sending().output().to_vec();
+    for count in [0, 4, 5_000, 30_000, expected.len() - 1, expected.len()] {
+        let mut connection = sending();
+        connection.with_output(|slices| {
+            assert!(slices.iter().any(|slice| slice.as_ptr() == message.as_ptr()));
+            assert!(slices.iter().flat_map(|slice| slice.iter()).eq(&expected));
+        });
+        connection.advance(count);
+        assert!(message.is_unique(), "a peer that does not read keeps no message alive");
+        assert_eq!(connection.output(), &expected[count..]);
+    }
+}
