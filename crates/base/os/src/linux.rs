@@ -34,6 +34,33 @@ pub fn read_cached(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<us
     Ok(preadv2(file, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT)?)
 }
 
+/// Appends up to `len` bytes from `offset` on with one system call, and returns their number. Unless it `may_wait`, it
+/// fails as [`read_cached`] does.
+///
+/// The space is not zeroed first, which would take 4% of the time of a list.
+#[allow(unsafe_code, reason = "rustix has preadv2 only for initialized memory")]
+pub fn read_to_vec(file: &File, offset: u64, len: usize, out: &mut Vec<u8>, may_wait: bool) -> io::Result<usize> {
+    out.reserve(len);
+    let space = &mut out.spare_capacity_mut()[..len];
+    let count = if may_wait {
+        rustix::io::pread(file, space, offset)?.0.len()
+    } else {
+        // The offset -1 would mean the position of the file.
+        let offset = i64::try_from(offset).map_err(|_| io::ErrorKind::InvalidInput)?;
+        let vector = libc::iovec { iov_base: space.as_mut_ptr().cast(), iov_len: len };
+        let (fd, flags) = (file.as_raw_fd() as usize, ReadWriteFlags::NOWAIT.bits() as usize);
+        let (low, high) = (offset as usize, (offset >> 32) as usize);
+        // SAFETY: these are the arguments of preadv2(2), each as one word. The descriptor is open, and the kernel
+        // writes only to `space`.
+        let status = unsafe { libc::syscall(libc::SYS_preadv2, fd, &raw const vector, 1usize, low, high, flags) };
+        usize::try_from(status).map_err(|_| io::Error::last_os_error())?
+    };
+    assert!(count <= len, "a read stays within its buffer");
+    // SAFETY: the kernel has initialized the first `count` bytes of the spare capacity.
+    unsafe { out.set_len(out.len() + count) };
+    Ok(count)
+}
+
 /// Starts reading bytes into the page cache, and does not wait for them.
 pub fn prefetch(file: &File, offset: u64, len: NonZeroU64) {
     // This is only advice. The read itself reports errors.

@@ -20,6 +20,10 @@ pub fn read_cached(_file: &File, _offset: u64, _buffer: &mut [u8]) -> io::Result
     Err(io::ErrorKind::Unsupported.into())
 }
 
+pub fn read_to_vec(_file: &File, _offset: u64, _len: usize, _out: &mut Vec<u8>, _may_wait: bool) -> io::Result<usize> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 pub fn prefetch(_file: &File, _offset: u64, _len: NonZeroU64) {}
 
 pub fn is_on_local_disk(_file: &File) -> bool {

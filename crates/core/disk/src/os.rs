@@ -389,7 +389,7 @@ impl OsFile {
 
 impl DiskFile for OsFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        if cached::is_required() && cached::read(&self.open.file, offset, buffer)? {
+        if cached::is_required() && cached::check(os::read_cached(&self.open.file, offset, buffer), buffer.len())? {
             return Ok(buffer.len());
         }
         let mut filled = 0;
@@ -405,16 +405,13 @@ impl DiskFile for OsFile {
     }
 
     fn read_to_vec(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> io::Result<usize> {
-        let (start, end) = (out.len(), out.len() + len);
-        // Spare capacity needs no zeroing, but a read fills all of it. The general path handles errors and short reads.
-        if len > 0 && (end..=end + len / 16).contains(&out.capacity()) && !cached::is_required() {
-            let is_whole = rustix::io::pread(&self.open.file, rustix::buffer::spare_capacity(out), offset)
-                .is_ok_and(|count| count >= len);
-            out.truncate(if is_whole { end } else { start });
-            if is_whole {
-                return Ok(len);
-            }
+        let start = out.len();
+        let mut read = |may_wait| os::read_to_vec(&self.open.file, offset, len, out, may_wait);
+        if (cached::is_required() && cached::check(read(false), len)?) || read(true).is_ok_and(|count| count == len) {
+            return Ok(len);
         }
+        // The general path handles errors and short reads.
+        out.truncate(start);
         crate::read_to_zeroed(self, offset, len, out)
     }
 

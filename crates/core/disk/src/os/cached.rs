@@ -1,7 +1,6 @@
 //! Reads that must not wait for the device, on threads that serve many clients.
 
 use std::cell::Cell;
-use std::fs::File;
 use std::io;
 
 thread_local! {
@@ -31,10 +30,10 @@ pub(super) fn is_required() -> bool {
     HAS_MISSED.get().is_some()
 }
 
-/// Fills `buffer` from the page cache. Returns false if the file system does not support that.
-pub(super) fn read(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<bool> {
-    match os::read_cached(file, offset, buffer) {
-        Ok(count) if count == buffer.len() => Ok(true),
+/// Checks the result of reading `len` bytes from the page cache. Returns false if an ordinary read must follow.
+pub(super) fn check(read: io::Result<usize>, len: usize) -> io::Result<bool> {
+    match read {
+        Ok(count) if count == len => Ok(true),
         // The ordinary read reports a real error.
         Err(error) if error.kind() != io::ErrorKind::WouldBlock => Ok(false),
         _ => {
