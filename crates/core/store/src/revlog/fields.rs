@@ -15,10 +15,10 @@ use crate::reply::wire::{delimited_len, put_bytes, put_delimited};
 use crate::revision::Revision;
 
 /// Larger records do not share a read.
-const SHARED_BYTES_MAX: usize = 2 << 10;
-/// Two records share a read if the gap between them exceeds the size of the first by no more than this. It covers the
-/// header of a frame.
-const GAP_BYTES_MAX: u64 = 128;
+const SHARED_BYTES_MAX: usize = 8 << 10;
+/// Two records share a read if the gap between them is no longer than the first one and than this, apart from framing.
+const GAP_BYTES_MAX: u64 = 2 << 10;
+const FRAMING_BYTES_MAX: u64 = 128;
 /// From this size on, a search in the index costs less than moving the record.
 const ALIGNED_BYTES_MIN: usize = 32 << 10;
 
@@ -114,15 +114,20 @@ fn read_shared<F: DiskFile>(wanted: &mut [Wanted<'_, F>]) -> Result<Vec<u8>, Fau
     let mut small: Vec<_> = small.collect();
     small.sort_unstable_by_key(|(segment, offset, ..)| u64::from(segment.id) << 32 | offset);
     let runs = small.chunk_by(|(segment, offset, size, _), (next_segment, next_offset, ..)| {
-        segment.id == next_segment.id && (offset + size..=offset + 2 * size + GAP_BYTES_MAX).contains(next_offset)
+        let (end, gap_max) = (offset + size, GAP_BYTES_MAX.min(*size) + FRAMING_BYTES_MAX);
+        segment.id == next_segment.id && (end..=end + gap_max).contains(next_offset)
     });
-    let mut bytes = Vec::new();
-    for run in runs {
-        let &[(segment, first, ..), .., (_, last, last_size, _)] = run else { continue };
+    let reads = runs.filter_map(|run| {
+        let &[(segment, first, ..), .., (_, last, last_size, _)] = run else { return None };
+        Some((run, segment, first, (last + last_size - first) as usize))
+    });
+    let reads: Vec<_> = reads.collect();
+    let mut bytes = Vec::with_capacity(reads.iter().map(|&(.., size)| size).sum());
+    for (run, segment, first, size) in reads {
         for &(_, offset, _, number) in run {
             wanted[number].shared = Some(bytes.len() + (offset - first) as usize);
         }
-        segment.append(first, (last + last_size - first) as usize, &mut bytes)?;
+        segment.append(first, size, &mut bytes)?;
     }
     Ok(bytes)
 }

@@ -71,6 +71,20 @@ fn small_records_share_a_read_unless_they_are_far_apart() {
 }
 
 #[test]
+fn neighbouring_values_of_4_kib_share_a_read_in_any_order() {
+    let disk = disk();
+    let mut store = filled(&disk, 0, 0);
+    apply_all(&mut store, (0..50).map(|at| put(&format!("k{:02}", at * 7 % 50), &"v".repeat(4_096))).collect());
+    for _ in 0..100 {
+        apply(&mut store, put("other", &"v".repeat(4_096))).unwrap();
+    }
+    let (view, header, list) = (store.view(), Header::default(), range_request("k", "l", 0));
+    let (count, message) = reads(&disk, || view.range_within(&list, &header, usize::MAX).unwrap().unwrap());
+    assert!((1..=10).contains(&count), "{count} reads");
+    assert_eq!(message, Reply::Range(view.range(&list).unwrap()).encode(&header));
+}
+
+#[test]
 fn a_list_announces_its_reads_and_a_get_does_not() {
     let disk = disk();
     let (view, header, list) = (filled(&disk, 1_000, 1).view(), Header::default(), range_request("k0100", "k0300", 0));
