@@ -154,11 +154,17 @@ impl Page {
             let mut rest = self.bytes.get(usize::from(at) + 1..).unwrap_or_default();
             take_revision(&mut rest, self.first).is_some_and(|first| first <= revision)
         };
+        let start_of =
+            |run: usize| Place { number: run * RUN_ENTRIES, at: self.restarts[run].into(), ..Place::default() };
+        let guess = distance(self.first, revision) / RUN_ENTRIES;
+        if let Some([guessed, rest @ ..]) = guess.checked_sub(run + 1).and_then(|skipped| later.get(skipped..))
+            && has_begun(guessed)
+            && !rest.first().is_some_and(has_begun)
+        {
+            return start_of(guess);
+        }
         match later.split_first() {
-            Some((next, rest)) if has_begun(next) => {
-                let run = run + 1 + rest.partition_point(has_begun);
-                Place { number: run * RUN_ENTRIES, at: self.restarts[run].into(), ..Place::default() }
-            }
+            Some((next, rest)) if has_begun(next) => start_of(run + 1 + rest.partition_point(has_begun)),
             _ => place,
         }
     }
@@ -222,6 +228,13 @@ impl Page {
         page.bytes = take_bytes(rest)?.to_vec();
         Some(page)
     }
+}
+
+/// The number of entries from `first` to `revision` if each main revision has one, as with Kubernetes. A search tries
+/// that place first, because each step of a binary search misses the processor's cache.
+#[inline]
+pub(super) fn distance(first: Revision, revision: Revision) -> usize {
+    revision.main.wrapping_sub(first.main) as usize
 }
 
 /// Appends a revision as two varints.

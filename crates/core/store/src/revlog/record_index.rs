@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::append_list::AppendList;
-use super::page::{IndexEntry, PAGE_ENTRIES, Page, Place};
+use super::page::{IndexEntry, PAGE_ENTRIES, Page, Place, distance};
 use crate::revision::Revision;
 
 /// An append-only index. Cloning takes a snapshot in constant time.
@@ -76,9 +76,22 @@ impl RecordIndex {
     pub(crate) fn seek(&self, revision: Revision) -> Cursor {
         let page = match &self.open {
             Some(open) if open.first <= revision => self.full.len(),
-            _ => self.full.partition_point(|(first, _)| *first <= revision).saturating_sub(1),
+            _ => self.full_page_of(revision),
         };
         Cursor { page, place: self.page(page).map(|page| page.seek(Place::default(), revision)).unwrap_or_default() }
+    }
+
+    /// The last full page that begins at or before `revision`, or 0.
+    fn full_page_of(&self, revision: Revision) -> usize {
+        let has_begun = |page: usize| page < self.full.len() && self.full.get(page).0 <= revision;
+        if !has_begun(0) {
+            return 0;
+        }
+        let guess = distance(self.full.get(0).0, revision) / PAGE_ENTRIES;
+        if has_begun(guess) && !has_begun(guess + 1) {
+            return guess;
+        }
+        self.full.partition_point(|(first, _)| *first <= revision).saturating_sub(1)
     }
 
     /// Returns the entry at `cursor`, and advances it.
