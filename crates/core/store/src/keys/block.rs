@@ -8,8 +8,8 @@
 //!
 //! All strings of a block begin with `prefix`, which is stored once; `ends[i]` is where suffix `i` ends, counted from
 //! the beginning of suffix 0. The ends are two bytes wide unless the suffixes together exceed what two bytes can count.
-//! `starts[i]` holds the first bytes of suffix `i` as a number with the same sort order. A search counts the smaller
-//! ones in one pass over contiguous memory, and rarely needs to compare more than one suffix.
+//! `starts[i]` holds the first bytes of suffix `i` as a number with the same sort order. A search compares these
+//! numbers, and rarely needs to compare more than one suffix.
 //!
 //! A block is shared and immutable. A leaf whose heads change keeps its block, so copying the leaf for a view copies no
 //! key. Adding or removing a string creates a new block of exactly the right size. Blocks hold the keys of leaves and
@@ -157,15 +157,11 @@ impl Block {
             Ordering::Equal => {}
         }
         let start = start_of(tail);
-        let (mut low, mut high) = (0, 0);
-        for other in self.starts().chunks_exact(START_LEN) {
-            let other = u32::from_le_bytes([other[0], other[1], other[2], other[3]]);
-            low += u32::from(other < start);
-            high += u32::from(other <= start);
-        }
+        let starts = self.starts().as_chunks().0;
+        let mut low = starts.partition_point(|other| u32::from_le_bytes(*other) < start);
+        let mut high = low + starts[low..].iter().take_while(|other| u32::from_le_bytes(**other) == start).count();
         // Binary search among the suffixes with an equal start.
         let suffixes = self.suffixes();
-        let (mut low, mut high) = (low as usize, high as usize);
         while low < high {
             let middle = low.midpoint(high);
             match suffixes[self.span(middle..middle + 1)].cmp(tail) {
@@ -254,8 +250,15 @@ impl Block {
         if let Some((_, end)) = suffix {
             push_end(&mut bytes, end, self.wide);
         }
-        for at in replaced.end..self.len() {
-            push_end(&mut bytes, self.end(at) - span.end + shift, self.wide);
+        let later = &self.ends()[replaced.end * self.end_len()..];
+        let (mut ends, mut bytes) = bytes.split_at_mut(later.len());
+        if self.wide {
+            (replaced.end..self.len()).for_each(|at| push_end(&mut ends, self.end(at) - span.end + shift, true));
+        } else {
+            let difference = shift.wrapping_sub(span.end) as u16;
+            for (to, from) in ends.as_chunks_mut().0.iter_mut().zip(later.as_chunks().0) {
+                *to = u16::from_le_bytes(*from).wrapping_add(difference).to_le_bytes();
+            }
         }
         bytes.put_slice(before);
         bytes.put_slice(suffix.map_or(b"", |(suffix, _)| suffix));
@@ -294,6 +297,7 @@ impl Block {
         end_before(range.start)..end_before(range.end)
     }
 
+    #[inline]
     fn end(&self, at: usize) -> usize {
         let found = if self.wide {
             self.ends()[at * 4..].first_chunk().map(|four| u32::from_le_bytes(*four) as usize)

@@ -12,7 +12,7 @@
 //! changed head is a write at a computed offset. When a number outgrows its column the leaf is rewritten once with a
 //! wider one; columns are not narrowed again, since that would rewrite leaves back and forth.
 //!
-//! A column is read and written as one masked eight-byte word, which is why the buffer ends with eight bytes of
+//! A column is read and written as one eight-byte word, which is why the buffer ends with eight bytes of
 //! padding. This module does not handle keys.
 
 use std::ops::Range;
@@ -248,13 +248,12 @@ impl Records {
         let stride = self.stride();
         let start = at * stride;
         let record = &mut self.bytes[start..start + stride + PADDING];
-        for (column, number) in row.iter().enumerate() {
-            let start = usize::from(self.shape.starts[column]);
-            let mask = MASKS[usize::from(self.shape.widths[column])];
-            // Preserve the rest of the word, which belongs to the following columns.
-            let mixed = (word(&record[start..]) & !mask) | (number & mask);
-            record[start..start + 8].copy_from_slice(&mixed.to_le_bytes());
+        // Each word reaches into the following columns, which are written after it, and finally into the next record.
+        let next = word(&record[stride..]);
+        for (number, start) in row.iter().zip(self.shape.starts) {
+            record[usize::from(start)..][..8].copy_from_slice(&number.to_le_bytes());
         }
+        record[stride..].copy_from_slice(&next.to_le_bytes());
     }
 }
 
