@@ -83,6 +83,7 @@ impl<D: Disk> Store<D> {
     /// Whether applying these entries does no disk I/O and takes no longer than a few puts.
     pub fn is_cheap(&self, entries: &[Entry]) -> bool {
         crate::cheap::are_cheap(&self.state, entries)
+            && !self.state.keys.has_backlog()
             && !self.writer.wants_rotation(&self.state)
             && !self
                 .writer

@@ -23,8 +23,6 @@ use std::{
 
 use bytes::BufMut;
 
-use super::warm::warm;
-
 /// The size of a suffix's start, in bytes.
 const START_LEN: usize = 4;
 
@@ -127,6 +125,11 @@ impl Block {
     /// Bytes held on the heap, shared with every clone.
     pub(super) fn memory_bytes(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// Whether one block is a clone of the other.
+    pub(super) fn is_same(&self, other: &Block) -> bool {
+        Arc::ptr_eq(&self.bytes, &other.bytes)
     }
 
     /// The common prefix of all strings.
@@ -267,9 +270,9 @@ impl Block {
         Block::from_bytes(shared, self.prefix_len as usize, count, self.wide)
     }
 
-    /// See [`warm`].
-    pub(super) fn warm(&self) {
-        warm(&self.bytes);
+    /// The whole buffer.
+    pub(super) fn buffer(&self) -> &[u8] {
+        &self.bytes
     }
 
     fn end_len(&self) -> usize {

@@ -2,7 +2,7 @@
 //!
 //! It is a copy-on-write B+tree. Cloning [`Keys`] costs one atomic increment, and later changes do not affect the
 //! clone. This is how a view is taken after each batch. Unshared nodes are changed in place. Shared nodes are copied
-//! once, along the changed path.
+//! once, along the changed path. Branches are rarely shared, because two sets of them take turns (`standby.rs`).
 //!
 //! ```text
 //!   Keys ──▶ Branch ──▶ Branch ──▶ Leaf ──┬──▶ Block    keys: common prefix once, then suffixes; shared, immutable
@@ -25,6 +25,7 @@ mod leaf;
 mod range;
 mod records;
 mod scan;
+mod standby;
 mod tally;
 mod tree;
 mod warm;
@@ -38,6 +39,7 @@ use scan::Direction;
 pub use scan::Scan;
 
 use leaf::Leaf;
+use standby::Standby;
 use tree::{Branch, Child, Edge, Split};
 
 /// A smaller tree is expected to be in the processor's cache.
@@ -47,6 +49,7 @@ const CACHED_BYTES_MAX: usize = 2 << 20;
 #[derive(Clone, Debug)]
 pub struct Keys {
     root: Child,
+    standby: Standby,
 }
 
 impl Default for Keys {
@@ -58,7 +61,7 @@ impl Default for Keys {
 impl Keys {
     /// A map without keys.
     pub fn new() -> Keys {
-        Keys { root: Child::Leaf(Arc::new(Leaf::new())) }
+        Keys { root: Child::Leaf(Arc::new(Leaf::new())), standby: Standby::default() }
     }
 
     /// Builds the map from keys in strictly ascending order, for restart and for installing a snapshot.
@@ -76,7 +79,7 @@ impl Keys {
 
     /// The map of the keys that were added to `builder`.
     pub(crate) fn built(builder: Builder) -> Keys {
-        Keys { root: builder.finish() }
+        Keys { root: builder.finish(), standby: Standby::default() }
     }
 
     /// The head of `key`, tombstones included.
@@ -92,7 +95,8 @@ impl Keys {
     /// Sets the head of `key` to the result of `change`, in one descent. Passes and returns the previous head.
     pub(crate) fn update(&mut self, key: &[u8], change: impl FnOnce(Option<Head>) -> Head) -> Option<Head> {
         let mut old = None;
-        let split = self.root.update(key, |head| {
+        let changes = self.standby.prepare(&mut self.root);
+        let split = self.root.update(key, changes, |head| {
             old = head;
             change(head)
         });
@@ -106,17 +110,24 @@ impl Keys {
     }
 
     /// Prepares for changes of these keys. It has no effect but on speed.
-    pub(crate) fn warm(&self, keys: &[&[u8]]) {
+    pub(crate) fn warm(&mut self, keys: &[&[u8]]) {
         if keys.len() > 1 && self.memory_bytes() > CACHED_BYTES_MAX {
+            self.standby.prepare(&mut self.root);
             self.root.warm_paths(keys);
         }
+    }
+
+    /// Whether the next change must first do work in proportion to many earlier ones.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.standby.has_backlog(&self.root)
     }
 
     /// Removes `key` and returns its head. Used once its tombstone is compacted.
     pub fn remove(&mut self, key: &[u8]) -> Option<Head> {
         // Look the key up first, so that a miss does not copy the path.
         self.get(key)?;
-        let old = self.root.remove(key);
+        let changes = self.standby.prepare(&mut self.root);
+        let old = self.root.remove(key, changes);
         while let Child::Branch(branch) = &self.root
             && branch.edges.len() < 2
         {
@@ -173,7 +184,7 @@ impl Keys {
         Scan::new(&self.root, range, Direction::Backward)
     }
 
-    /// The estimated memory use in bytes, including memory shared with clones.
+    /// The estimated memory use in bytes, including memory shared with clones. The standby is not counted.
     pub fn memory_bytes(&self) -> usize {
         self.root.tally().bytes
     }

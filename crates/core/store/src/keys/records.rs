@@ -18,7 +18,6 @@
 use std::ops::Range;
 
 use super::head::{Head, Location};
-use super::warm::warm;
 use crate::revision::Revision;
 
 /// Columns of a record, in this order: main, sub, created, version, segment, offset, size, lease.
@@ -206,9 +205,9 @@ impl Records {
         self.bytes.len()
     }
 
-    /// See [`warm`].
-    pub(super) fn warm(&self) {
-        warm(&self.bytes);
+    /// The whole buffer.
+    pub(super) fn buffer(&self) -> &[u8] {
+        &self.bytes
     }
 
     fn stride(&self) -> usize {

@@ -12,21 +12,24 @@
 //! and nodes shared with a view are copied first. The copies share their separators. Copying a branch costs one atomic
 //! increment per child, which is why branches are narrow.
 
-use std::{hint::black_box, sync::Arc};
+use std::{num::NonZeroU64, sync::Arc};
 
 use super::{
     block::Block,
     head::Head,
     leaf::Leaf,
     tally::{ALLOCATION_BYTES, Tally},
+    warm::{load, warm, warm_bytes},
 };
 
 /// A branch with more children than this is split. Measured with `benches/keys.rs`: wider branches make reading a little
-/// faster, but after a view each changed path copies one, and the reference counts of its children are scattered in
-/// memory.
+/// faster, but while readers hold old views each changed path copies one, and the reference counts of its children are
+/// scattered in memory.
 pub(super) const BRANCH_CHILDREN_MAX: usize = 16;
 /// A branch with fewer children than this is merged with a neighbour if possible.
 const BRANCH_CHILDREN_MIN: usize = BRANCH_CHILDREN_MAX / 4;
+/// A level with fewer nodes than this is expected to be in the processor's cache.
+const CACHED_NODES: usize = 64;
 
 /// A subtree, shared with every view that was taken since it last changed.
 #[derive(Clone, Debug)]
@@ -46,6 +49,17 @@ pub(super) struct Split {
 pub(super) struct Edge {
     pub(super) child: Child,
     pub(super) tally: Tally,
+    /// Identifies the last change through this edge. Edges with the same stamp lead to equal subtrees.
+    pub(super) stamp: Option<NonZeroU64>,
+}
+
+/// The state that the changes of one tree share.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// The last stamp that was given to an edge.
+    pub(super) stamp: u64,
+    /// Each change adds the size of its leaf.
+    pub(super) leaf_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -56,20 +70,39 @@ pub(super) struct Branch {
     /// The sum over the edges.
     pub(super) sum: Tally,
     /// No key below was changed after this main revision.
-    newest: i64,
+    pub(super) newest: i64,
 }
 
 impl Clone for Branch {
     fn clone(&self) -> Branch {
         // Atomic increments wait for their cache misses one by one. These plain loads overlap.
-        black_box(self.edges.iter().map(|edge| edge.child.references()).max());
+        load(self.edges.iter().map(|edge| edge.child.references()));
         Branch { separators: self.separators.clone(), edges: self.edges.clone(), ..*self }
     }
 }
 
 impl Edge {
     pub(super) fn new(child: Child) -> Edge {
-        Edge { tally: child.tally(), child }
+        Edge { tally: child.tally(), child, stamp: None }
+    }
+
+    /// Whether the subtrees are known to be equal. Reads neither.
+    pub(super) fn is_same(&self, other: &Edge) -> bool {
+        match (&self.child, &other.child) {
+            (Child::Leaf(left), Child::Leaf(right)) => Arc::ptr_eq(left, right),
+            (Child::Branch(left), Child::Branch(right)) if Arc::ptr_eq(left, right) => true,
+            _ => self.stamp.is_some() && self.stamp == other.stamp,
+        }
+    }
+
+    /// Records a change of the subtree, and returns it.
+    fn child_mut(&mut self, changes: &mut Changes) -> &mut Child {
+        changes.stamp += 1;
+        self.stamp = NonZeroU64::new(changes.stamp);
+        if let Child::Leaf(_) = self.child {
+            changes.leaf_bytes = changes.leaf_bytes.saturating_add(self.tally.bytes);
+        }
+        &mut self.child
     }
 }
 
@@ -121,13 +154,18 @@ impl Child {
         }
     }
 
-    pub(super) fn update(&mut self, key: &[u8], change: impl FnOnce(Option<Head>) -> Head) -> Option<Split> {
+    pub(super) fn update(
+        &mut self,
+        key: &[u8],
+        changes: &mut Changes,
+        change: impl FnOnce(Option<Head>) -> Head,
+    ) -> Option<Split> {
         match self {
             Child::Leaf(leaf) => {
                 let split = Arc::make_mut(leaf).update(key, change)?;
                 Some(Split { separator: split.separator, right: Child::Leaf(split.right) })
             }
-            Child::Branch(branch) => Arc::make_mut(branch).update(key, change),
+            Child::Branch(branch) => Arc::make_mut(branch).update(key, changes, change),
         }
     }
 
@@ -135,39 +173,45 @@ impl Child {
     pub(super) fn warm_paths(&self, keys: &[&[u8]]) {
         let mut nodes = vec![self; keys.len()];
         loop {
-            nodes.iter().for_each(|node| node.warm_buffers());
             for (node, key) in nodes.iter_mut().zip(keys) {
                 let Child::Branch(branch) = node else { return };
                 *node = &branch.edges[branch.route(key)].child;
             }
-            black_box(nodes.iter().map(|node| node.newest()).max());
+            // The top of the tree is in the cache.
+            if nodes.first().is_some_and(|node| node.tally().keys > self.tally().keys / CACHED_NODES) {
+                continue;
+            }
+            Child::warm_nodes(&nodes);
+            (0..2).for_each(|at| warm_bytes(nodes.iter().map(|node| node.buffers()[at])));
         }
     }
 
-    fn warm_buffers(&self) {
+    /// The keys or separators of the node, and its records.
+    pub(super) fn buffers(&self) -> [&[u8]; 2] {
         match self {
-            Child::Leaf(leaf) => {
-                leaf.keys.warm();
-                leaf.heads.warm();
-            }
-            Child::Branch(branch) => {
-                branch.separators.warm();
-                black_box(branch.edges.iter().map(|edge| edge.tally.keys).max());
-            }
+            Child::Leaf(leaf) => [leaf.keys.buffer(), leaf.heads.buffer()],
+            Child::Branch(branch) => [branch.separators.buffer(), &[]],
         }
     }
 
-    fn references(&self) -> usize {
+    /// Loads some nodes and their edges into the processor's cache.
+    pub(super) fn warm_nodes(nodes: &[&Child]) {
+        load(nodes.iter().map(|node| node.references() ^ node.newest() as usize));
+        let edges = nodes.iter().map(|node| if let Child::Branch(branch) = node { &branch.edges[..] } else { &[] });
+        warm(edges, 1, |edge| edge.tally.keys);
+    }
+
+    pub(super) fn references(&self) -> usize {
         match self {
             Child::Leaf(leaf) => Arc::strong_count(leaf),
             Child::Branch(branch) => Arc::strong_count(branch),
         }
     }
 
-    pub(super) fn remove(&mut self, key: &[u8]) -> Option<Head> {
+    pub(super) fn remove(&mut self, key: &[u8], changes: &mut Changes) -> Option<Head> {
         match self {
             Child::Leaf(leaf) => Arc::make_mut(leaf).remove(key),
-            Child::Branch(branch) => Arc::make_mut(branch).remove(key),
+            Child::Branch(branch) => Arc::make_mut(branch).remove(key, changes),
         }
     }
 
@@ -201,9 +245,14 @@ impl Branch {
         Tally { bytes: self.sum.bytes + own + self.separators.memory_bytes(), ..self.sum }
     }
 
-    fn update(&mut self, key: &[u8], change: impl FnOnce(Option<Head>) -> Head) -> Option<Split> {
+    fn update(
+        &mut self,
+        key: &[u8],
+        changes: &mut Changes,
+        change: impl FnOnce(Option<Head>) -> Head,
+    ) -> Option<Split> {
         let at = self.route(key);
-        let split = self.edges[at].child.update(key, change);
+        let split = self.edges[at].child_mut(changes).update(key, changes, change);
         self.newest = self.newest.max(self.edges[at].child.newest());
         self.recount(at);
         let Split { separator, right } = split?;
@@ -216,9 +265,9 @@ impl Branch {
         (self.edges.len() > BRANCH_CHILDREN_MAX).then(|| self.split(at + 1))
     }
 
-    fn remove(&mut self, key: &[u8]) -> Option<Head> {
+    fn remove(&mut self, key: &[u8], changes: &mut Changes) -> Option<Head> {
         let at = self.route(key);
-        let old = self.edges[at].child.remove(key);
+        let old = self.edges[at].child_mut(changes).remove(key, changes);
         self.recount(at);
         if self.edges[at].tally.keys == 0 {
             self.drop_edge(at);

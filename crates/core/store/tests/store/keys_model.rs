@@ -240,6 +240,39 @@ fn ascending_keys() {
     }
 }
 
+#[test]
+fn views_stay_unchanged_while_branches_are_reused() {
+    for (seed, pattern, steps) in
+        [(1, KeyPattern::Paths, 3000), (2, KeyPattern::Long, 800), (3, KeyPattern::Ascending, 3000)]
+    {
+        let mut rng = Rng::with_seed(seed);
+        let (mut keys, mut model) = (Keys::new(), Model::new());
+        let mut published = (keys.clone(), model.clone());
+        let mut held = published.clone();
+        let mut names: Vec<Vec<u8>> = (0..steps).map(|step| key(&mut rng, pattern, step)).collect();
+        // The tree gains and loses levels.
+        for grows in [true, false, true] {
+            for batch in names.chunks(steps / 40) {
+                for name in batch {
+                    if grows {
+                        let head = random_head(&mut rng);
+                        assert_eq!(keys.insert(name, head), model.insert(name.clone(), head));
+                    } else {
+                        assert_eq!(keys.remove(name), model.remove(name));
+                    }
+                }
+                check_whole(&published.0, &published.1);
+                published = (keys.clone(), model.clone());
+                if rng.usize(..5) == 0 {
+                    check_whole(&held.0, &held.1);
+                    held = if rng.bool() { published.clone() } else { (Keys::new(), Model::new()) };
+                }
+            }
+            rng.shuffle(&mut names);
+        }
+    }
+}
+
 fn live(main: i64) -> Head {
     let location = Location { segment: 1, offset: main as u64 * 100, size_bytes: 90 };
     Head { lease: 0, modified: Revision { main, sub: 0 }, created: main, version: 1, location }
