@@ -1,5 +1,5 @@
-//! Checks the format, lints and types of the programs for API version 2 and Patroni, of the drivers, and of
-//! `.ci/book.py`. It changes no file.
+//! Checks the format, lints and types of the programs for API version 2 and Patroni, of the drivers, of the
+//! benchmark's Go program, and of `.ci/book.py`. It changes no file.
 
 use super::{prepare, require_python};
 use crate::{console, go, shell};
@@ -13,6 +13,7 @@ pub fn lint() -> Result<()> {
     require_python()?;
     lint_go(&prepare::source("go-v2"))?;
     lint_go(&prepare::source("go").join("driver"))?;
+    lint_go(&prepare::source("go").join("load"))?;
     ["python-v2", "patroni", "drivers"].iter().try_for_each(|name| lint_python(&prepare::source(name)))?;
     lint_python(&shell::root().join(".ci"))?;
     lint_node(&prepare::source("drivers"))?;
