@@ -11,6 +11,7 @@ use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, RangeResponse, St
 use proto::methods::path;
 use testkit::Ports;
 
+use crate::delay::Relays;
 use crate::load::{self, endpoint::Endpoint};
 use crate::request::revision_request;
 use crate::security::Security;
@@ -57,7 +58,8 @@ pub struct Shape {
 /// Running members. Dropping the cluster kills them and removes their data.
 pub struct Cluster {
     members: Vec<Member>,
-    directory: PathBuf,
+    pub directory: PathBuf,
+    relays: Option<Relays>,
     ports: Vec<Ports>,
     /// The command line of each member.
     pub commands: Vec<String>,
@@ -67,15 +69,39 @@ impl Cluster {
     /// Starts the members of a new cluster in `directory`, which must not
     /// exist, and waits until every one of them answers a linearizable range.
     pub fn start(program: &Path, shape: &Shape, directory: &Path, extra: &[String]) -> Result<Self> {
+        Self::start_with_delay(program, shape, directory, extra, None)
+    }
+
+    /// As [`Cluster::start`]. With a delay, each peer port is behind a relay that adds it in both directions.
+    pub fn start_with_delay(
+        program: &Path,
+        shape: &Shape,
+        directory: &Path,
+        extra: &[String],
+        delay: Option<Duration>,
+    ) -> Result<Self> {
         ensure!(!directory.exists(), "{} already exists", directory.display());
-        let ports =
-            Ports::reserve_at_least(u16::try_from(shape.members * PORTS_PER_MEMBER).context("too many members")?);
+        let relays = delay.map(Relays::new).transpose()?;
+        let direct = shape.members * PORTS_PER_MEMBER;
+        let relayed = if relays.is_some() { shape.members } else { 0 };
+        let ports = Ports::reserve_at_least(u16::try_from(direct + relayed).context("too many members")?);
         started::make_directory(directory)?;
-        let mut cluster =
-            Self { members: Vec::new(), directory: directory.to_owned(), ports: vec![ports], commands: Vec::new() };
+        let mut cluster = Self {
+            members: Vec::new(),
+            directory: directory.to_owned(),
+            relays,
+            ports: vec![ports],
+            commands: Vec::new(),
+        };
         let security = if shape.is_secured { Some(Security::new(directory)?) } else { None };
         let tls = security.as_ref().map(Security::client).transpose()?;
-        for planned in plan(program, shape.members, directory, &cluster.ports[0], security.as_ref(), extra) {
+        for mut planned in plan(program, shape.members, directory, &cluster.ports[0], security.as_ref(), extra) {
+            if let Some(relays) = &cluster.relays {
+                let port = cluster.ports[0].port(u16::try_from(direct + cluster.members.len())?);
+                relays.add(planned.peer_port, port)?;
+                let url = planned.peer_url().replace(&format!(":{}", planned.peer_port), &format!(":{port}"));
+                planned.flags(&["--listen-peer-urls", &url]);
+            }
             cluster.spawn(Endpoint::new(planned.endpoint(), tls.clone()), planned)?;
         }
         cluster.wait_until_ready()?;

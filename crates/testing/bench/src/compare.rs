@@ -31,7 +31,7 @@ use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
 use crate::workloads::GROUPS;
-use crate::{backup, chart, failover, proxy, report, restart, size, threads, v2};
+use crate::{backup, chart, failover, pages, proxy, report, restart, size, threads, v2};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -158,6 +158,9 @@ pub fn run(plan: &Plan) -> Result<bool> {
     }
     for problem in &findings.problems {
         println!("PROBLEM {problem}");
+    }
+    if plan.writes_pages && findings.problems.is_empty() {
+        pages::write_comparison(&lines, &pages::source(&origin, plan.rounds))?;
     }
     Ok(findings.problems.is_empty())
 }
@@ -377,6 +380,7 @@ mod tests {
             directory: PathBuf::from("."),
             json: None,
             chart: None,
+            writes_pages: false,
         }
     }
 

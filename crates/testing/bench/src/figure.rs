@@ -232,19 +232,24 @@ pub const FIGURES: &[Figure] = {
     }
     &const { [
         figure("put to the leader, c10 m100", "put-leader", PerSecond, Some(AtLeast(6.0)), |m| m.rate),
+        cpu("put-leader", Microseconds),
         figure("p99 of a put under that load", "put-leader", Milliseconds, Some(AtMost(0.5)), |m| m.p99_us / 1e3),
         figure("put to a follower, c10 m100", "put-follower", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("put, c100 m1", "put-100", PerSecond, None, |m| m.rate),
         figure("put, one client, median", "put-one", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
         figure("put, one client, p99", "put-one", Milliseconds, None, |m| m.p99_us / 1e3),
         figure("put, single member, c10 m100", "put-single", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        cpu("put-single", Microseconds),
         figure("linearizable range, c10 m100", "range", PerSecond, Some(AtLeast(5.0)), |m| m.rate),
+        cpu("range", Microseconds),
         figure("serializable range, c10 m100", "serializable-range", PerSecond, Some(AtLeast(7.0)), |m| m.rate),
         figure("TLS: put to the leader, c10 m100", "put-leader-tls", PerSecond, Some(AtLeast(6.0)), |m| m.rate),
+        cpu("put-leader-tls", Microseconds),
         figure("TLS: put to a follower, c10 m100", "put-follower-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("TLS: put, c100 m1", "put-100-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("TLS: put, one client, median", "put-one-tls", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
         figure("TLS: linearizable range, c10 m100", "range-tls", PerSecond, Some(AtLeast(5.0)), |m| m.rate),
+        cpu("range-tls", Microseconds),
         figure("auth: put to the leader, c10 m100", "put-leader-auth", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("auth: put, one client, median", "put-one-auth", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
         figure("auth: linearizable range, c10 m100", "range-auth", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
@@ -252,13 +257,14 @@ pub const FIGURES: &[Figure] = {
         figure("watch events, 10 x 100, one put", "watch", PerSecond, Some(AtLeast(4.0)), |m| m.rate),
         figure("p99 from a put to its events", "watch", Milliseconds, None, |m| m.p99_us / 1e3),
         figure("watch events, 10 x 100, ten puts", "watch-10", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        cpu("watch-10", Microseconds),
         figure("lease keepalive, c10 m100", "keepalive", PerSecond, Some(AtLeast(3.0)), |m| m.rate),
         figure("v2: set, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["set"]),
         figure("v2: get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["get"]),
         figure("v2: quorum get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["quorum get"]),
         figure("restart to first read", RESTART, Milliseconds, Some(AtMost(0.1)), |m| m.first_read_us / 1e3),
         cpu(RESTART, Milliseconds),
-        figure("resident, restarted", RESTART, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
+        figure("resident after that restart", RESTART, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
         figure("proxy: events to 10,000 watchers", PROXY, PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("proxy: peak memory", PROXY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_peak)),
         figure("leader killed: longest put", FAILOVER, Milliseconds, None, |m| m.longest_us / 1e3),
@@ -268,18 +274,12 @@ pub const FIGURES: &[Figure] = {
         figure("snapshot under writes", BACKUP, Milliseconds, Some(AtMost(1.43)), |m| m.loaded_snapshot_us / 1e3),
         figure("put p99 during snapshots", BACKUP, Milliseconds, Some(AtMost(1.0)), |m| m.p99_us / 1e3),
         figure("put p99 with / without snapshots", BACKUP, Times, None, |m| m.p99_beside_snapshots),
-        figure("restoring it", BACKUP, Milliseconds, Some(AtMost(1.0)), |m| m.restore_us / 1e3),
+        figure("restore of 1 GiB", BACKUP, Milliseconds, Some(AtMost(1.0)), |m| m.restore_us / 1e3),
         figure("CPU, restoring it", BACKUP, Milliseconds, None, |m| m.restore_cpu_us / 1e3),
-        figure("resident, restoring it", BACKUP, Megabytes, None, |m| megabytes(&m.resident_after)),
+        figure("resident during that restore", BACKUP, Megabytes, None, |m| megabytes(&m.resident_after)),
         figure("resident, idle, per member", MEMORY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_before)),
         figure("resident, filled, per member", MEMORY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
         figure("written to disk per byte put", MEMORY, Times, Some(AtMost(0.5)), |m| m.written_per_byte),
-        figure("servers' CPU per put", "put-leader", Microseconds, None, |m| m.server_us_per_request),
-        figure("servers' CPU per single put", "put-single", Microseconds, None, |m| m.server_us_per_request),
-        figure("servers' CPU per range", "range", Microseconds, None, |m| m.server_us_per_request),
-        figure("TLS: servers' CPU per put", "put-leader-tls", Microseconds, None, |m| m.server_us_per_request),
-        figure("TLS: servers' CPU per range", "range-tls", Microseconds, None, |m| m.server_us_per_request),
-        figure("servers' CPU per watch event", "watch-10", Microseconds, None, |m| m.server_us_per_request),
         figure("list 1,000 keys, 100 versions back", "old-list", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
         cpu("old-list", Microseconds),
         figure("get a key 20,000 versions back", "old-get", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
@@ -349,7 +349,7 @@ fn flood_figures((load, flood): (&'static str, Flood)) -> [Figure; 5] {
 }
 
 /// The highest peak of any member, in MB.
-fn highest_peak(measurement: &Measurement) -> f64 {
+pub fn highest_peak(measurement: &Measurement) -> f64 {
     measurement.resident_peak.iter().max().map_or(0.0, |bytes| *bytes as f64 / 1e6)
 }
 
@@ -382,20 +382,22 @@ pub struct Line {
 
 /// Every figure for which there is a sample.
 pub fn lines(samples: &[Sample]) -> Vec<Line> {
-    let line = |figure: Figure| {
-        let of = |side: Side| -> Vec<f64> {
-            let matching = samples.iter().filter(|sample| sample.side == side && sample.load == figure.load);
-            matching.map(|sample| (figure.read)(&sample.measurement)).collect()
-        };
-        let (ours_rounds, etcd_rounds) = (of(Side::Ours), of(Side::Etcd));
-        let (ours, etcd) = (median(&ours_rounds), median(&etcd_rounds));
-        let ratio = ours.zip(etcd).filter(|(_, etcd)| *etcd > 0.0).map(|(ours, etcd)| ours / etcd);
-        let met = figure.goal.zip(ratio).map(|(goal, ratio)| goal.is_met(ratio));
-        let Figure { name, load, unit, goal, .. } = figure;
-        Line { load, name, unit, ours, etcd, ours_rounds, etcd_rounds, ratio, goal, met }
-    };
     let figures = FIGURES.iter().copied().chain(Flood::NAMES.into_iter().flat_map(flood_figures));
-    figures.map(line).filter(|line| line.ours.is_some() || line.etcd.is_some()).collect()
+    figures.map(|figure| line(figure, samples)).filter(|line| line.ours.is_some() || line.etcd.is_some()).collect()
+}
+
+/// The values of one figure.
+pub fn line(figure: Figure, samples: &[Sample]) -> Line {
+    let of = |side: Side| -> Vec<f64> {
+        let matching = samples.iter().filter(|sample| sample.side == side && sample.load == figure.load);
+        matching.map(|sample| (figure.read)(&sample.measurement)).collect()
+    };
+    let (ours_rounds, etcd_rounds) = (of(Side::Ours), of(Side::Etcd));
+    let (ours, etcd) = (median(&ours_rounds), median(&etcd_rounds));
+    let ratio = ours.zip(etcd).filter(|(_, etcd)| *etcd > 0.0).map(|(ours, etcd)| ours / etcd);
+    let met = figure.goal.zip(ratio).map(|(goal, ratio)| goal.is_met(ratio));
+    let Figure { name, load, unit, goal, .. } = figure;
+    Line { load, name, unit, ours, etcd, ours_rounds, etcd_rounds, ratio, goal, met }
 }
 
 fn median(values: &[f64]) -> Option<f64> {
@@ -457,9 +459,9 @@ mod tests {
         let lines = lines(&samples);
         assert_eq!(lines.len(), 3, "put-leader gives three figures and nothing else was measured");
         assert_eq!((lines[0].ratio, lines[0].met), (Some(6.0), Some(true)));
-        assert_eq!((lines[1].ratio, lines[1].met), (Some(1.0), Some(false)));
+        assert_eq!((lines[2].ratio, lines[2].met), (Some(1.0), Some(false)));
         assert_eq!(lines[0].ours_rounds, [100.0, 1.0, 90.0]);
-        assert_eq!(lines[2].ratio, None, "etcd used no measurable time");
+        assert_eq!(lines[1].ratio, None, "etcd used no measurable time");
     }
 
     #[test]

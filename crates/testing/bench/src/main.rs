@@ -12,7 +12,7 @@
 //!
 //! `bench load` sends one kind of load to a running server. `bench compare` starts clusters of two programs alternately
 //! and compares them. `bench paired` compares two builds side by side, and `bench archive` measures continuous backup.
-//! `bench kubernetes` models the load of a Kubernetes cluster.
+//! `bench kubernetes` models the load of a Kubernetes cluster, and `bench clients` compares with etcd's own clients.
 //! Every reply is decoded and checked. The load generator must never be the bottleneck, so it uses the crate `http2`
 //! directly, on one thread.
 
@@ -20,10 +20,12 @@ mod archive;
 mod auth;
 mod backup;
 mod chart;
+mod clients;
 mod cluster;
 mod compare;
 mod costs;
 mod dataset;
+mod delay;
 mod failover;
 mod figure;
 mod flood_kind;
@@ -34,7 +36,9 @@ mod keyspace;
 mod kubernetes;
 mod load;
 mod machine;
+mod markdown;
 mod origin;
+mod pages;
 mod paired;
 mod plan;
 mod proxy;
@@ -69,6 +73,7 @@ fn main() -> ExitCode {
     let result = match matches.subcommand() {
         Some(("load", matches)) => run_load(matches),
         Some(("compare", matches)) => run_compare(matches),
+        Some(("clients", matches)) => run_clients(matches),
         Some(("paired", matches)) => run_paired(matches),
         Some(("archive", matches)) => run_archive(matches),
         Some(("kubernetes", matches)) => run_kubernetes(matches),
@@ -109,6 +114,7 @@ fn command() -> Command {
     let switch =
         |name: &'static str, help: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue).help(help);
     let ours_only = switch("ours-only", "Do not measure etcd");
+    let write = switch("write", "Write the tables of README.md and docs/reference/performance.md");
     let with = option("with", "FLAG", "An extra flag for every member of both programs (may be repeated)")
         .action(ArgAction::Append)
         .allow_hyphen_values(true);
@@ -168,8 +174,39 @@ fn command() -> Command {
                 )
                 .arg(with.clone())
                 .arg(dir.clone())
+                .arg(write.clone().requires("real-v2").conflicts_with_all([
+                    "only",
+                    "ours-only",
+                    "members",
+                    "keys",
+                    "value-bytes",
+                    "backup-mib",
+                    "scale",
+                    "with",
+                ]))
                 .arg(file("chart", "Draw the main rates into this SVG file"))
                 .arg(json.value_parser(value_parser!(PathBuf))),
+        )
+        .subcommand(
+            Command::new("clients")
+                .about("Compares two programs with etcd's Go client, etcd's tool benchmark and h2load")
+                .arg(path(option("ours", "PATH", "Quorate's etcd program")))
+                .arg(path(option("real", "PATH", "The original etcd program, or another build of Quorate")))
+                .arg(path(option("go-load", "PATH", "The program of compat/clients/go/load")))
+                .arg(path(option("benchmark", "PATH", "etcd's tool benchmark")))
+                .arg(count("rounds", "3", "How many times each program is measured"))
+                .arg(count("percent", "100", "The amount of work in each load"))
+                .arg(
+                    option("only", "NAME", "Only these loads, separated by commas")
+                        .action(ArgAction::Append)
+                        .value_delimiter(',')
+                        .value_parser(clients::ROWS.map(|row| row.name)),
+                )
+                .arg(objects("delay-ms", "Delay between members, in each direction"))
+                .arg(objects("clients", "Concurrent callers of --go-load [default: the load's]"))
+                .arg(objects("connections", "Connections of --go-load to each member [default: 1]"))
+                .arg(write.conflicts_with_all(["only", "percent", "delay-ms", "clients", "connections"]))
+                .arg(dir.clone()),
         )
         .subcommand(
             Command::new("kubernetes")
@@ -316,6 +353,26 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
         directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
         json: matches.get_one::<PathBuf>("json").cloned(),
         chart: matches.get_one::<PathBuf>("chart").cloned(),
+        writes_pages: matches.get_flag("write"),
+    })
+}
+
+fn run_clients(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    let go_flag = |name: &str| matches.get_one::<u32>(name).map(|value| format!("-{name}={value}"));
+    clients::run(&clients::Settings {
+        programs: [get(matches, "ours"), get(matches, "real")],
+        drivers: clients::Drivers {
+            go_load: get(matches, "go-load"),
+            benchmark: get(matches, "benchmark"),
+            scale: number(matches, "percent") as f64 / 100.0,
+            go_flags: ["clients", "connections"].into_iter().filter_map(go_flag).collect(),
+        },
+        rounds: number(matches, "rounds"),
+        only: many(matches, "only"),
+        delay: matches.get_one::<u32>("delay-ms").map(|delay| Duration::from_millis(u64::from(*delay))),
+        directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
+        writes_pages: matches.get_flag("write"),
     })
 }
 

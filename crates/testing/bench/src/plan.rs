@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::figure::{SIZE, Side};
+use crate::figure::{PROXY, SIZE, Side};
 
 /// The largest quota that etcd recommends.
 const QUOTA_BYTES_MIN: usize = 8 << 30;
@@ -38,12 +38,15 @@ pub struct Plan {
     pub directory: PathBuf,
     pub json: Option<PathBuf>,
     pub chart: Option<PathBuf>,
+    /// Whether the tables of the manual are written. They lack the proxy and the floods, so those are skipped.
+    pub writes_pages: bool,
 }
 
 impl Plan {
     /// Whether the load with this name runs.
     pub fn wants(&self, name: &str) -> bool {
-        (self.only.is_empty() && name != SIZE) || self.only.iter().any(|wanted| wanted == name)
+        let is_skipped = name == SIZE || (self.writes_pages && (name == PROXY || name.starts_with("flood")));
+        (self.only.is_empty() && !is_skipped) || self.only.iter().any(|wanted| wanted == name)
     }
 
     /// The programs that are measured, in order.

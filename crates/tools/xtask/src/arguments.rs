@@ -57,7 +57,8 @@ pub enum Task {
     },
     /// Runs the same load against Quorate and the real etcd, alternately
     Bench {
-        /// Arguments for the bench program; see `cargo x bench -- --help` and `cargo x bench kubernetes --help`
+        /// Arguments for the bench program; see `cargo x bench -- --help`, `cargo x bench clients --help` and
+        /// `cargo x bench kubernetes --help`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         rest: Vec<String>,
     },

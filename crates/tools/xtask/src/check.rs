@@ -2,9 +2,7 @@
 
 use crate::clients::Driver;
 use crate::schedule::{self, Step};
-use crate::{
-    build, chaos, clients, compat, console, dist, e2e, migrate, packages, real_etcd, reference, shell, tidy, workflows,
-};
+use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, workflows};
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 use std::path::Path;
@@ -190,24 +188,6 @@ pub fn sim_unlimited_faults(seed: Option<u64>, seeds: Option<u64>) -> Result<()>
         Some(seed) => command.arg("replay").arg(seed.to_string()),
         None => command.arg(seeds.unwrap_or(CHECK_SEEDS_UNLIMITED_FAULTS).to_string()),
     };
-    shell::run(command)
-}
-
-/// Benchmarks Quorate and the real etcd under the same load.
-pub fn bench(rest: &[String]) -> Result<()> {
-    let real = real_etcd::build_3_7()?;
-    let mut build = shell::cargo(&["build", "--workspace", "--profile", "dist"]);
-    build.args(["etcd", "etcdutl", "bench"].iter().flat_map(|name| ["--bin", name]));
-    shell::run(build)?;
-    let bin = shell::target().join("dist");
-    let mut command = Command::new(bin.join("bench"));
-    if rest.first().is_some_and(|first| first == "kubernetes") {
-        command.args(rest);
-    } else {
-        command.arg("compare").arg("--real-v2").arg(real_etcd::fetch_3_5()?.join("etcd")).args(rest);
-    }
-    command.arg("--ours").arg(bin.join("etcd")).arg("--real").arg(real.join("etcd"));
-    command.current_dir(shell::root());
     shell::run(command)
 }
 

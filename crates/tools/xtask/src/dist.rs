@@ -35,11 +35,7 @@ impl Architecture {
 
 /// Writes the archive, the package and the image to `target/dist`. By default they are for this machine.
 pub fn run(architecture: Option<Architecture>) -> Result<()> {
-    let native = Architecture::value_variants().iter().copied().find(|each| each.is_native());
-    let architecture = architecture.or(native).context("there are no packages for this machine; give --arch")?;
-    check_glibc()?;
-    let target = format!("{}-unknown-linux-gnu", architecture.processor());
-    let directory = build_static(architecture, &target)?;
+    let (target, directory) = build(architecture)?;
     let bytes = std::fs::metadata(directory.join("etcd")).context("the build has made no program")?.len();
     println!("The program has {bytes} bytes.");
     // With `--workspace`, cargo would build the examples, and with them the whole product.
@@ -47,6 +43,16 @@ pub fn run(architecture: Option<Architecture>) -> Result<()> {
     packager.args(["--target", &target, "--build"]).arg(directory).arg("--output").arg(shell::target().join("dist"));
     packager.env("PATH", tools::path_with(tools::CARGO_DEB)?);
     shell::run(packager)
+}
+
+/// Builds the shipped program. Returns its target and its directory.
+pub fn build(architecture: Option<Architecture>) -> Result<(String, PathBuf)> {
+    let native = Architecture::value_variants().iter().copied().find(|each| each.is_native());
+    let architecture = architecture.or(native).context("there are no packages for this machine; give --arch")?;
+    check_glibc()?;
+    let target = format!("{}-unknown-linux-gnu", architecture.processor());
+    let directory = build_static(architecture, &target)?;
+    Ok((target, directory))
 }
 
 /// Builds `etcd`, which is also `etcdctl` and `etcdutl`. Returns its directory.

@@ -4,6 +4,7 @@
 //! project.
 
 mod arguments;
+mod bench;
 mod build;
 mod chaos;
 mod check;
@@ -47,7 +48,7 @@ fn main() -> Result<()> {
         }
         Task::Advisories => dist::check_advisories(),
         Task::Dist { arch } => dist::run(arch),
-        Task::Bench { rest } => check::bench(&rest),
+        Task::Bench { rest } => bench::run(&rest),
         Task::Compat { clients: Some(name), .. } => clients::run(Some(&name)),
         Task::Compat { seed, minutes, proxies: true, .. } => compat::proxies(compat::Options { seed, minutes }),
         Task::Compat { seed, minutes, release, .. } => {

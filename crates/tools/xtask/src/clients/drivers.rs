@@ -1,7 +1,7 @@
 //! Builds the drivers of `cargo x chaos --clients`: one small program for each client library.
 
 use super::{prepare, require_java, require_node, require_python};
-use crate::{go, shell};
+use crate::go;
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use std::path::Path;
@@ -42,14 +42,7 @@ impl Driver {
             Ok(python)
         };
         match self {
-            Driver::Go => {
-                go::require()?;
-                let program = cache.join("go").join("bin").join("driver");
-                let mut build = go::command(&prepare::source("go"), "build");
-                // etcd 3.7 is built with this setting, so both share the compiled libraries.
-                build.env("CGO_ENABLED", "0").arg("-o").arg(&program).arg("./driver");
-                shell::run(build).map(|()| Command::new(program))
-            }
+            Driver::Go => go::build("clients/go", "./driver", "driver").map(Command::new),
             Driver::Jetcd => {
                 require_java()?;
                 prepare::java_class(&cache, &[folder.join("Driver.java")], "Driver", &["-Xlint:all,-path", "-Werror"])

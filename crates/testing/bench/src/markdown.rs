@@ -1,0 +1,55 @@
+//! Formats results as the tables of the manual.
+
+use crate::figure::{Line, Unit, quantile};
+use crate::report::{thousands, unit_symbol};
+
+/// A table whose first column has the titles of the rows, and no heading.
+pub fn table(headings: &[&str], rows: impl Iterator<Item = (&'static str, Vec<String>)>) -> String {
+    let mut text = format!("| | {} |\n|---|{}\n", headings.join(" | "), "---|".repeat(headings.len()));
+    for (title, cells) in rows {
+        text += &format!("| {title} | {} |\n", cells.join(" | ")).replace("  ", " ");
+    }
+    text
+}
+
+/// A table of figures, each with its ranges, its gain, and the gain in the CPU time that belongs to it.
+pub fn gains<'a>(lines: impl Iterator<Item = (&'a Line, Option<&'a Line>)>) -> String {
+    let rows = lines.map(|(line, cpu)| {
+        let (ours, etcd) = (with_range(&line.ours_rounds, line.unit), with_range(&line.etcd_rounds, line.unit));
+        (line.name, vec![ours, etcd, gain(line), cpu.map(gain).unwrap_or_default()])
+    });
+    table(&["Quorate", "etcd", "gain", "CPU"], rows)
+}
+
+/// The cells of both programs, without ranges.
+pub fn medians(line: &Line) -> Vec<String> {
+    vec![with_range(line.ours.as_slice(), line.unit), with_range(line.etcd.as_slice(), line.unit)]
+}
+
+fn with_range(rounds: &[f64], unit: Unit) -> String {
+    let [Some(min), Some(median), Some(max)] = [0.0, 0.5, 1.0].map(|part| quantile(rounds, part).map(number)) else {
+        return String::new();
+    };
+    let range = if rounds.len() > 1 { format!(" ({min}–{max})") } else { String::new() };
+    format!("{median} {}{range}", unit_symbol(unit))
+}
+
+fn number(value: f64) -> String {
+    if value >= 100.0 || value.fract() == 0.0 {
+        return thousands(value.round() as u64);
+    }
+    let decimals: usize = if value < 10.0 { 2 } else { 1 };
+    format!("{value:.decimals$}")
+}
+
+/// How many times better Quorate is. A loss is bold.
+fn gain(line: &Line) -> String {
+    let Some(ratio) = line.ratio.filter(|ratio| *ratio > 0.0) else { return String::new() };
+    let gain = if line.unit == Unit::PerSecond { ratio } else { 1.0 / ratio };
+    match gain {
+        ..1.0 => format!("**{gain:.2}**"),
+        1.0..2.0 => format!("{gain:.2}"),
+        2.0..10.0 => format!("{gain:.1}"),
+        _ => format!("{gain:.0}"),
+    }
+}
