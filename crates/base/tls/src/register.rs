@@ -71,7 +71,7 @@ impl Register {
         self.changes.subscribe()
     }
 
-    /// Says that the replicated roles have changed, so that the copies of the ledger may differ.
+    /// Says that the ledger or the replicated roles have changed, so that their copies may differ.
     pub fn announce(&self) {
         self.changes.send_replace(());
     }

@@ -28,6 +28,7 @@ pub(super) async fn with_user<T>(
                 if handle.revoke(&holder).await.is_err() {
                     // The member keeps proposing what its register has.
                     handle.settings().certificates.merge(&Ledger::of_roles([holder.revocation()]));
+                    handle.settings().certificates.announce();
                 }
             });
         }),
