@@ -51,7 +51,7 @@ pub use status::{Stall, Status, Transfer, TransferReason};
 /// term.
 const TERM_BINDING_TICKS: u64 = 2;
 
-/// Proposals of this number or total size do not wait for more, because they cost more than their round.
+/// This many local proposals, or this many bytes with the forwarded ones, cost more than a round and do not wait.
 const GATHERED_MAX: usize = 256;
 const GATHERED_BYTES_MAX: usize = 512 << 10;
 

@@ -345,8 +345,9 @@ mod tests {
         assert_eq!(inbox.combiner.lock().batch.messages.len(), (limits::MESSAGE_BYTES_MAX >> 20) + 1);
     }
 
-    /// Passes the number of reports in each round to a closure. The flag says whether it needs subticks.
-    struct FakeCore<F>(Batch, F, bool);
+    /// Passes the number of reports in each round to a closure. The flag says whether it needs subticks. The deadline
+    /// is reported once.
+    struct FakeCore<F>(Batch, F, bool, Cell<Option<Instant>>);
 
     impl<F: FnMut(usize) -> bool + Send> Consumer for FakeCore<F> {
         fn batch(&mut self) -> &mut Batch {
@@ -358,7 +359,7 @@ mod tests {
         }
 
         fn deadline(&self) -> Option<Instant> {
-            None
+            self.3.take()
         }
 
         fn waits_for_applied(&self) -> bool {
@@ -377,7 +378,7 @@ mod tests {
     #[test]
     fn the_core_thread_is_woken_once_when_core_needs_subticks() {
         let inbox = Inbox::default();
-        inbox.open(Box::new(FakeCore(Batch::default(), |_| true, true)));
+        inbox.open(Box::new(FakeCore(Batch::default(), |_| true, true, None.into())));
         assert!(!inbox.needs_subticks());
         inbox.report(Input::Down(MemberId(2)));
         assert_eq!(inbox.wait(Instant::now()), Wakeup::HandedOver);
@@ -389,13 +390,14 @@ mod tests {
     #[test]
     fn the_core_thread_runs_a_round_at_the_deadline_of_core() {
         let inbox = Inbox::default();
-        let (sender, rounds) = mpsc::channel();
-        inbox.open(Box::new(FakeCore(Batch::default(), move |count| sender.send(count).is_ok(), false)));
         let soon = |millis| Instant::now() + std::time::Duration::from_millis(millis);
-        inbox.combiner.lock().deadline = Some(soon(1));
+        inbox.open(Box::new(FakeCore(Batch::default(), |_| true, false, Some(soon(1)).into())));
+        inbox.combiner.lock().sleeps_until = Some(soon(60_000));
+        inbox.report(Input::Tick);
+        assert_eq!(inbox.combiner.lock().sleeps_until, None, "a longer sleep is interrupted");
         assert_eq!(inbox.wait(soon(60_000)), Wakeup::HandedOver);
         inbox.run();
-        assert_eq!((rounds.try_recv(), inbox.wait(Instant::now())), (Ok(0), Wakeup::Deadline));
+        assert_eq!(inbox.wait(Instant::now()), Wakeup::Deadline);
     }
 
     #[test]
@@ -403,7 +405,7 @@ mod tests {
         let inbox = Inbox::default();
         let (sender, rounds) = mpsc::channel();
         inbox.report(Input::Tick);
-        inbox.open(Box::new(FakeCore(Batch::default(), move |count| sender.send(count).is_ok(), false)));
+        inbox.open(Box::new(FakeCore(Batch::default(), move |count| sender.send(count).is_ok(), false, None.into())));
         inbox.gather(|| (0..3).for_each(|_| inbox.report(Input::Tick)));
         inbox.report(Input::Tick);
         assert_eq!(rounds.try_iter().collect::<Vec<_>>(), [1, 3, 1]);
@@ -425,6 +427,7 @@ mod tests {
                 sender.send(count).is_ok()
             },
             false,
+            None.into(),
         )));
         inbox.report(Input::Tick);
         assert_eq!(rounds.try_iter().count(), INLINE_ROUNDS_MAX);

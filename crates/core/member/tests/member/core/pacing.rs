@@ -19,6 +19,12 @@ fn measured(shortest: u64, usual: u64) -> (Cluster, Duration) {
     (cluster, now)
 }
 
+fn forward(cluster: &mut Cluster, id: u64) {
+    cluster.at(3).propose(id);
+    let forwarded = cluster.at(3).sent.remove(0);
+    cluster.at(1).step(Input::Message(forwarded));
+}
+
 /// The number of entries in each undelivered append for member 2.
 fn rounds(cluster: &mut Cluster) -> Vec<usize> {
     let appends = cluster.at(1).sent.iter().filter(|it| it.kind == MessageKind::App && it.to == MemberId(2));
@@ -29,9 +35,7 @@ fn rounds(cluster: &mut Cluster) -> Vec<usize> {
 fn a_busy_leader_sends_local_and_forwarded_proposals_when_the_round_ends() {
     let (mut cluster, _) = measured(1, 4);
     (1..=4).for_each(|id| cluster.at(1).propose(id));
-    cluster.at(3).propose(5);
-    let forwarded = cluster.at(3).sent.remove(0);
-    cluster.at(1).step(Input::Message(forwarded));
+    forward(&mut cluster, 5);
     assert_eq!(rounds(&mut cluster), [1, 1]);
     cluster.deliver();
     assert!(cluster.delivered.iter().any(|it| it.kind == MessageKind::App && it.entries.len() == 3));
@@ -68,6 +72,28 @@ fn a_lone_client_of_a_follower_does_not_wait_for_a_slow_leader() {
 }
 
 #[test]
+fn the_shortest_round_is_forgotten() {
+    let (mut cluster, _) = measured(1, 4);
+    cluster.at(1).step(Input::Time(Duration::from_millis(30_000)));
+    cluster.at(1).propose(1);
+    cluster.at(1).step(Input::Time(Duration::from_millis(30_004)));
+    cluster.deliver();
+    (2..=5).for_each(|id| cluster.at(1).propose(id));
+    assert_eq!(rounds(&mut cluster), [1; 4]);
+}
+
+#[test]
+fn many_proposals_end_the_wait_and_none_is_dropped() {
+    let (mut cluster, _) = measured(1, 4);
+    (1..=258).for_each(|id| cluster.at(1).propose(id));
+    assert_eq!(rounds(&mut cluster), [1, 1, 256]);
+    let last = 260 + member::limits::HELD_PROPOSALS_MAX as u64;
+    (259..=last).for_each(|id| forward(&mut cluster, id));
+    cluster.deliver();
+    assert_eq!(cluster.at(1).commands().len() as u64, last);
+}
+
+#[test]
 fn a_large_proposal_ends_the_wait() {
     let (mut cluster, _) = measured(1, 4);
     (1..=3).for_each(|id| cluster.at(1).propose(id));
@@ -79,7 +105,9 @@ fn a_large_proposal_ends_the_wait() {
 fn gathered_proposals_survive_a_transfer() {
     let (mut cluster, _) = measured(1, 4);
     (1..=5).for_each(|id| cluster.at(1).propose(id));
+    forward(&mut cluster, 6);
     cluster.at(1).step(Input::Transfer(MemberId(2)));
     cluster.ticks(3);
     assert_eq!((cluster.at(1).core.status().leader, cluster.at(1).commands().len()), (MemberId(2), 5));
+    assert_eq!(cluster.at(3).superseded, [6], "its member proposes it again");
 }
