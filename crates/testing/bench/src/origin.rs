@@ -20,7 +20,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 pub struct Origin {
     /// The commit checked out in the working directory. `None` without git.
     pub commit: Option<String>,
-    /// Whether tracked files differ from it.
+    /// Whether tracked files differ from it, apart from the pages and charts that a run writes.
     pub changed: bool,
     pub programs: Vec<Program>,
 }
@@ -44,7 +44,8 @@ impl Origin {
         };
         Ok(Self {
             commit: git(&["rev-parse", "HEAD"]),
-            changed: git(&["status", "--porcelain", "--untracked-files=no"]).is_some_and(|files| !files.is_empty()),
+            changed: git(&["status", "--porcelain", "--untracked-files=no", ":/", ":/!*.md", ":/!*.svg"])
+                .is_some_and(|files| !files.is_empty()),
             programs: programs.into_iter().map(program).collect::<Result<_>>()?,
         })
     }

@@ -50,7 +50,8 @@ pub fn source(origin: &Origin, rounds: usize) -> String {
     let (commit, processor) =
         (origin.commit.as_deref().unwrap_or("unknown"), processor.as_deref().unwrap_or("unknown"));
     let rounds = if rounds == 1 { "one round".to_owned() } else { format!("{rounds} rounds") };
-    format!("These figures are from {rounds} at commit {commit:.8}, on {cores} cores ({processor}).\n")
+    let changes = if origin.changed { " with further changes" } else { "" };
+    format!("These figures are from {rounds} at commit {commit:.8}{changes}, on {cores} cores ({processor}).\n")
 }
 
 /// Replaces the text after a marker.

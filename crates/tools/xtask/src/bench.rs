@@ -1,7 +1,7 @@
 //! Builds the programs that a suite of `bench` needs, unless the arguments name them, and runs the suite.
 
 use crate::{build, dist, go, real_etcd, shell};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -12,6 +12,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
         _ => ("compare", arguments),
     };
     let lacks = |flag: &str| !rest.iter().any(|word| word.split('=').next() == Some(flag));
+    ensure!(
+        lacks("--write") || (lacks("--ours") && lacks("--real")),
+        "--write publishes the figures of this commit and of etcd; remove --ours and --real"
+    );
     // In the suite `clients`, other programs send the load, so the speed of `bench` does not matter.
     let bin = if suite == "clients" { build::programs(&["bench"])? } else { optimised_bench()? };
     let mut command = Command::new(bin.join("bench"));

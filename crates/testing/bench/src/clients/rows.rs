@@ -44,7 +44,7 @@ pub struct Row {
 /// So many rows at the start of [`ROWS`] have the requests of Kubernetes.
 pub const KUBERNETES: usize = 4;
 
-/// Every load. Those of etcd's performance guide have a fifth of its requests.
+/// Every load. Those with many clients have a fifth of the requests of etcd's performance guide.
 #[rustfmt::skip]
 pub const ROWS: [Row; 14] = {
     use {Call::*, Driver::*, Members::*};
@@ -52,7 +52,7 @@ pub const ROWS: [Row; 14] = {
         Row { name, title, driver }
     }
     const fn one(call: Call, to: Members) -> Driver {
-        Benchmark(Requests { call, to, count: 2_000 }, (1, 1))
+        Benchmark(Requests { call, to, count: 10_000 }, (1, 1))
     }
     const fn many(call: Call, to: Members) -> Driver {
         Benchmark(Requests { call, to, count: 20_000 }, (100, 1_000))
