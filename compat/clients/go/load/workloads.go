@@ -14,6 +14,8 @@ const (
 	keysPerClient = 10
 	keysPerTxn    = 100
 	listedKeys    = 600
+	listedEvery   = 10
+	storedKeys    = 10_000
 	watchers      = 3
 )
 
@@ -58,10 +60,10 @@ func write(ctx context.Context, c *clientv3.Client, key string, revision int64) 
 }
 
 // fill creates objects and returns their revisions.
-func fill(ctx context.Context, l *load, prefix string, count int) ([]int64, error) {
+func fill(ctx context.Context, l *load, count int, prefix func(int) string) ([]int64, error) {
 	revisions := make([]int64, count)
 	_, err := l.phase(steps{call: func(client, n int) (err error) {
-		revisions[n], err = write(ctx, l.connection(client), key(prefix, n), 0)
+		revisions[n], err = write(ctx, l.connection(client), key(prefix(n), n), 0)
 		return err
 	}}, 0, count)
 	return revisions, err
@@ -89,7 +91,7 @@ func create(ctx context.Context, l *load) (steps, error) {
 // update gives each client its own keys, so no comparison fails. A phase ends when every watcher has every event.
 func update(ctx context.Context, l *load) (steps, error) {
 	const prefix = "/registry/pods/"
-	revisions, err := fill(ctx, l, prefix, l.clients*keysPerClient)
+	revisions, err := fill(ctx, l, l.clients*keysPerClient, func(int) string { return prefix })
 	if err != nil {
 		return steps{}, err
 	}
@@ -165,9 +167,16 @@ func million(ctx context.Context, l *load) (steps, error) {
 	}, nil
 }
 
+// list writes other objects between and after the listed ones. Quorate would read neighbouring values in one call, and
+// the newest from memory.
 func list(ctx context.Context, l *load) (steps, error) {
 	const prefix = "/registry/configmaps/"
-	_, err := fill(ctx, l, prefix, listedKeys)
+	_, err := fill(ctx, l, storedKeys, func(n int) string {
+		if n%listedEvery == 0 && n/listedEvery < listedKeys {
+			return prefix
+		}
+		return "/registry/secrets/"
+	})
 	return steps{call: func(client, _ int) error {
 		reply, err := l.connection(client).Get(ctx, prefix, clientv3.WithPrefix())
 		if err != nil {
