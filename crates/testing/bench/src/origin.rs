@@ -76,7 +76,9 @@ fn sha256(path: &Path) -> std::io::Result<String> {
 
 /// The output of a git command, or `None` if git is missing or fails.
 fn git(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+    // Without the option, git rewrites its index, and the next run links the program again.
+    let output = Command::new("git").arg("--no-optional-locks").args(arguments).output();
+    let output = output.ok().filter(|output| output.status.success())?;
     Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }
 

@@ -78,11 +78,12 @@ fn build_static(architecture: Architecture, target: &str) -> Result<PathBuf> {
     Ok(shell::target().join(target).join("static"))
 }
 
-/// The commit with the suffix `-dirty`, if tracked files differ from it.
+/// The commit with the suffix `-dirty`, if tracked files differ from it. The pages that benchmarks write do not count.
 fn modified_commit() -> Option<String> {
     let git = |line: &str| Command::new("git").args(line.split(' ')).current_dir(shell::root()).output().ok();
     // Without the first option, git rewrites its index, and the program is linked again.
-    let is_modified = !git("--no-optional-locks status --porcelain --untracked-files=no")?.stdout.is_empty();
+    let status = "--no-optional-locks status --porcelain --untracked-files=no :!README.md :!docs";
+    let is_modified = !git(status)?.stdout.is_empty();
     let commit = String::from_utf8(git("rev-parse --short HEAD")?.stdout).ok()?;
     is_modified.then(|| format!("{}-dirty", commit.trim()))
 }
