@@ -530,6 +530,11 @@ fn reads_that_wait_for_a_stalled_store_time_out() {
     assert_eq!(node.reads, [1]);
     node.hold_store = true;
     node.propose(1);
+    node.propose(2);
+    // A round waits for Store too, and ends with the first entry.
+    node.apply_one();
+    node.settle();
+    assert!(!node.core.waits_for_applied());
     node.read(2);
     assert!(node.core.waits_for_applied());
     node.ticks(HOLD_TICKS);
