@@ -194,7 +194,7 @@ func list(ctx context.Context, l *load) (steps, error) {
 	}}, err
 }
 
-// login leaves authentication enabled.
+// login disables authentication at its end, because the caller of this program asks the members for their leader.
 func login(ctx context.Context, l *load) (steps, error) {
 	const root, password = "root", "benchmark"
 	c := l.connection(0)
@@ -209,6 +209,20 @@ func login(ctx context.Context, l *load) (steps, error) {
 		reply, err := l.connection(client).Authenticate(ctx, root, password)
 		if err == nil && reply.Token == "" {
 			return errors.New("a login returned no token")
+		}
+		return err
+	}, check: func() error {
+		admin, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), Username: root, Password: password, Context: ctx})
+		if err != nil {
+			return err
+		}
+		defer admin.Close()
+		if _, err := admin.AuthDisable(ctx); err != nil {
+			return err
+		}
+		// A linearizable read makes each member apply that.
+		for range c.Endpoints() {
+			err = errors.Join(err, checkCount(ctx, l, "/", 0))
 		}
 		return err
 	}}, err
