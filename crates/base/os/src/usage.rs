@@ -1,13 +1,6 @@
 //! The process's use of resources.
 
 use rustix::process::{Resource, getrlimit};
-use rustix::time::{ClockId, clock_gettime};
-use std::time::Duration;
-
-/// The user and system time of all threads so far.
-pub fn processor_time() -> Duration {
-    clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
-}
 
 /// The current limit on open files. 2^20 stands for no limit.
 pub fn open_files_limit() -> usize {
