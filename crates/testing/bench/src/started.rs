@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use testkit::Process;
@@ -45,6 +46,14 @@ pub fn spawn(command: &mut Command, log: &Path) -> Result<u32> {
 /// The exit status of a process, or `None` while it runs.
 pub fn ended(pid: u32) -> Option<ExitStatus> {
     started().children.get_mut(&pid).and_then(Process::exit_status)
+}
+
+/// Waits for a process to exit. Returns `None` if it still runs after `timeout`.
+pub fn wait_for(pid: u32, timeout: Duration) -> Option<ExitStatus> {
+    // The lock is released before the wait, because the signal handler needs it.
+    let exited = started().children.get_mut(&pid)?.on_exit();
+    exited.recv_timeout(timeout).ok()?;
+    ended(pid)
 }
 
 /// Kills one process and waits for it.
@@ -111,9 +120,14 @@ mod tests {
         let scratch = testkit::Scratch::new("bench-started");
         let log = scratch.join("log");
         let pid = spawn(Command::new("sleep").arg("600"), &log).unwrap();
-        assert!(ended(pid).is_none());
+        assert!(wait_for(pid, Duration::ZERO).is_none());
         end(pid);
         assert!(!Path::new(&format!("/proc/{pid}")).exists());
+        end(pid);
+
+        let pid = spawn(Command::new("sh").args(["-c", "exit 3"]), &log).unwrap();
+        assert_eq!(wait_for(pid, testkit::TIMEOUT).unwrap().code(), Some(3));
+        assert_eq!(wait_for(pid, Duration::ZERO).unwrap().code(), Some(3));
         end(pid);
 
         let directory = scratch.join("data");

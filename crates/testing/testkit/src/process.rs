@@ -67,18 +67,26 @@ impl Process {
 
     /// Like [`Process::wait`], with a custom timeout.
     pub fn wait_for(mut self, timeout: Duration) -> Option<ExitStatus> {
-        if let Some(status) = self.exit_status() {
-            return Some(status);
+        self.on_exit().recv_timeout(timeout).ok()?;
+        self.exit_status()
+    }
+
+    /// A channel that receives a message once the process has exited. Another thread can kill it meanwhile.
+    pub fn on_exit(&mut self) -> mpsc::Receiver<()> {
+        let (sender, exited) = mpsc::channel();
+        if self.exit_status().is_some() {
+            sender.send(()).expect("the receiver exists");
+            return exited;
         }
         let pid = Pid::from_child(&self.child);
-        let (sender, exited) = mpsc::channel();
         // The thread ends when the child exits. It does not reap the child, whose id therefore stays reserved.
         std::thread::spawn(move || {
             let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-            sender.send(rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options)).is_ok())
+            // An error means that the child was reaped, so it has exited too.
+            let _ = rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options));
+            sender.send(())
         });
-        exited.recv_timeout(timeout).ok()?;
-        self.exit_status()
+        exited
     }
 }
 

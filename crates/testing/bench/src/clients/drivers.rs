@@ -1,9 +1,9 @@
 //! Runs the programs that send the loads, and reads their reports.
 
+use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
@@ -15,7 +15,6 @@ use crate::figure::Measurement;
 use crate::{grpc, load, started};
 
 const TIMEOUT: Duration = Duration::from_secs(900);
-const POLL: Duration = Duration::from_millis(20);
 
 const KEY: &str = "benchkey";
 const VALUE_BYTES: usize = 256;
@@ -131,11 +130,8 @@ fn urls(cluster: &Cluster, to: Members) -> Result<String> {
 fn output(cluster: &Cluster, mut command: Command) -> Result<String> {
     let log = cluster.directory.join("driver.log");
     fs::write(&log, "")?;
-    let (pid, began) = (started::spawn(&mut command, &log)?, Instant::now());
-    while started::ended(pid).is_none() && began.elapsed() < TIMEOUT {
-        thread::sleep(POLL);
-    }
-    let status = started::ended(pid);
+    let pid = started::spawn(&mut command, &log)?;
+    let status = started::wait_for(pid, TIMEOUT);
     started::end(pid);
     let text = fs::read_to_string(&log)?;
     let Some(status) = status else { bail!("{command:?} did not end within {TIMEOUT:?}") };
