@@ -5,12 +5,13 @@ use crate::ledger::Ledger;
 use crate::presented::Presented;
 use crate::verify::Refusal;
 use futures_util::task::AtomicWaker;
-use locks::Mutex;
+use locks::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The number of clients' certificates that are remembered. Those that expire last are dropped first.
@@ -71,7 +72,7 @@ impl Register {
         self.changes.subscribe()
     }
 
-    /// Says that the ledger or the replicated roles have changed, so that their copies may differ.
+    /// Says that the replicated roles have changed, so that they may differ from the ledger and its copies.
     pub fn announce(&self) {
         self.changes.send_replace(());
     }
@@ -81,16 +82,26 @@ impl Register {
         let mut state = self.state.lock();
         let has_news = ledger.revocations().any(|holder| !state.ledger.is_revoked(&holder));
         state.ledger.merge(ledger);
-        if !has_news {
+        if has_news {
+            end_revoked(state);
+        }
+    }
+
+    /// Keeps the open connections of a holder for some `time`, even if it is revoked meanwhile. A further call does not
+    /// prolong that, and new connections are refused as usual. It needs a runtime.
+    pub fn spare(self: &Arc<Self>, holder: &Holder, time: Duration) {
+        let is_own = |it: &mut Weak<Admission>| it.upgrade().is_some_and(|it| it.holder.as_ref() == Some(holder));
+        let spared: Vec<_> = self.state.lock().connections.extract_if(.., is_own).collect();
+        if spared.is_empty() {
             return;
         }
-        let open = state.connections.iter().filter_map(Weak::upgrade);
-        let revoked: Vec<_> = open.filter(|it| is_revoked(&state.ledger, it.holder.as_ref())).collect();
-        drop(state);
-        for admission in revoked {
-            admission.is_revoked.store(true, Ordering::Release);
-            admission.reader.wake();
-        }
+        let register = self.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(time).await;
+            let mut state = register.state.lock();
+            state.connections.extend(spared);
+            end_revoked(state);
+        });
     }
 
     /// The certificates with which clients have connected, each with whether a connection is open.
@@ -153,6 +164,16 @@ impl State {
             self.clients.pop_last();
         }
         open
+    }
+}
+
+fn end_revoked(state: MutexGuard<'_, State>) {
+    let open = state.connections.iter().filter_map(Weak::upgrade);
+    let revoked: Vec<_> = open.filter(|it| is_revoked(&state.ledger, it.holder.as_ref())).collect();
+    drop(state);
+    for admission in revoked {
+        admission.is_revoked.store(true, Ordering::Release);
+        admission.reader.wake();
     }
 }
 

@@ -66,10 +66,9 @@ pub(super) async fn user_list(permit: Permit<'_>, request: pb::AuthUserListReque
 }
 
 pub(super) async fn user_delete(permit: Permit<'_>, request: pb::AuthUserDeleteRequest) -> Result<Bytes, Status> {
-    let (handle, name, is_caller) =
-        (permit.handle(), request.name.clone(), permit.lasting_caller().user == request.name);
-    let deletion = submit(permit, InternalRaftRequest { auth_user_delete: Some(request), ..Default::default() });
-    revocations::with_user(handle, &name, is_caller, deletion).await
+    let is_caller = permit.lasting_caller().user == request.name;
+    revocations::before_deletion(permit.handle(), &request.name, is_caller).await?;
+    submit(permit, InternalRaftRequest { auth_user_delete: Some(request), ..Default::default() }).await
 }
 
 pub(super) async fn grant_role(permit: Permit<'_>, request: pb::AuthUserGrantRoleRequest) -> Result<Bytes, Status> {

@@ -6,37 +6,24 @@ use super::answer::{linearizable, status_of};
 use grpc::{Code, Status};
 use node::Handle;
 use proto::authpb::User;
+use std::time::Duration;
 use store::auth::ROOT;
-use tls::{HOLDER_ROLE, Holder, HolderKind, Ledger};
+use tls::{HOLDER_ROLE, Holder, HolderKind};
 
 /// A revocation of the highest number would leave none for a later holder.
 const GENERATION_MAX: u64 = u64::MAX / 2;
 
-/// Performs the `deletion` of the user `name`, and revokes its certificates, so that no later user revives them.
-pub(super) async fn with_user<T>(
-    handle: &Handle,
-    name: &str,
-    is_caller: bool,
-    deletion: impl Future<Output = Result<T, Status>>,
-) -> Result<T, Status> {
-    match holder(handle, name).await? {
-        None => deletion.await,
-        // The revocation closes the connection of the caller.
-        Some(holder) if is_caller => deletion.await.inspect(|_| {
-            let handle = handle.clone();
-            tokio::spawn(async move {
-                if handle.revoke(&holder).await.is_err() {
-                    // The member keeps proposing what its register has.
-                    handle.settings().certificates.merge(&Ledger::of_roles([holder.revocation()]));
-                    handle.settings().certificates.announce();
-                }
-            });
-        }),
-        Some(holder) => {
-            handle.revoke(&holder).await.map_err(|error| status_of(&error))?;
-            deletion.await
-        }
+/// How long the connections of a user that deletes itself stay open, so that it gets the response.
+const SELF_DELETION_TIME: Duration = Duration::from_secs(3);
+
+/// Revokes the certificates of the user `name`, so that no later user revives them. This must come before the deletion,
+/// because the call or the member can end between the two.
+pub(super) async fn before_deletion(handle: &Handle, name: &str, is_caller: bool) -> Result<(), Status> {
+    let Some(holder) = holder(handle, name).await? else { return Ok(()) };
+    if is_caller {
+        handle.settings().certificates.spare(&holder, SELF_DELETION_TIME);
     }
+    handle.revoke(&holder).await.map_err(|error| status_of(&error))
 }
 
 /// The holder of a user's certificates, if it can have any.

@@ -115,8 +115,14 @@ async fn a_deletion_revokes_a_user_without_its_role_and_one_that_deletes_itself(
     setup
         .admin("etcdutl cluster add-client ops --root; etcdctl user add brief:secret; etcdctl user delete brief")
         .await;
-    // The revocation may close the connection before the response has arrived.
-    drop(setup.try_as("ops", "etcdctl user delete ops").await);
+    let member = &setup.cluster.members[0];
+    let open = probe::open(member.client_port, &setup.pair("cluster/ops")).await.expect("a connection");
+    assert_eq!(setup.try_as("ops", "etcdctl user delete ops").await.expect("a response"), "User ops deleted\n");
+    // In the other order, an interruption between the two would leave the certificate valid.
+    let deletion = r#""deleted a user","user-name":"ops""#;
+    expect_logged(member, &[deletion]).await;
+    assert!(member.output().split_once(deletion).unwrap().0.contains("quorate/revoked/client/ops/"));
+    probe::expect_closed(open).await;
     expect_revoked(&setup, "cluster/ops").await;
     assert_eq!(setup.admin("etcdctl user list").await, "root\n");
     assert!(!setup.admin("etcdctl role list").await.contains("brief"));
