@@ -88,7 +88,6 @@ impl Plan {
 /// Runs the plan and prints the table. Returns true if there were no problems.
 pub fn run(plan: &Plan) -> Result<bool> {
     plan.check()?;
-    std::fs::create_dir_all(&plan.directory).with_context(|| format!("creating {}", plan.directory.display()))?;
     let machine = Machine::here(&plan.directory);
     // Record this first, because the programs may be rebuilt during the run.
     let with_v2 = plan.etcd_v2.as_deref().filter(|_| plan.wants(V2)).map(|program| (Side::Etcd, program));

@@ -157,6 +157,7 @@ fn command() -> Command {
         .subcommand(
             Command::new("compare")
                 .about("Starts clusters of Quorate and of etcd alternately and compares them")
+                .after_help("`cargo x bench` supplies the programs. Its other suites are `clients` and `kubernetes`.")
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("real", "PATH", "The original etcd program")))
                 .arg(file("real-v2", "An etcd program with API version 2, for the load v2"))
@@ -169,7 +170,8 @@ fn command() -> Command {
                 .arg(count("scale", "1", "Multiplies the keys, versions or revisions of the workloads and the restart"))
                 .arg(ours_only.clone())
                 .arg(
-                    option("only", "NAME", "Only this load; `floods` selects all floods (may be repeated)")
+                    option("only", "NAME", "Only these loads, separated by commas; `floods` selects all floods")
+                        .value_delimiter(',')
                         .action(ArgAction::Append),
                 )
                 .arg(with.clone())
@@ -190,12 +192,13 @@ fn command() -> Command {
         .subcommand(
             Command::new("clients")
                 .about("Compares two programs with etcd's Go client, etcd's tool benchmark and h2load")
+                .after_help("`cargo x bench -- clients` supplies the programs.")
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("real", "PATH", "The original etcd program, or another build of Quorate")))
                 .arg(path(option("go-load", "PATH", "The program of compat/clients/go/load")))
                 .arg(path(option("benchmark", "PATH", "etcd's tool benchmark")))
                 .arg(count("rounds", "3", "How many times each program is measured"))
-                .arg(count("percent", "100", "The amount of work in each load"))
+                .arg(count("percent", "100", "Do this percentage of the work of each load"))
                 .arg(
                     option("only", "NAME", "Only these loads, separated by commas")
                         .action(ArgAction::Append)
@@ -269,6 +272,13 @@ fn number(matches: &ArgMatches, name: &str) -> usize {
 
 fn many(matches: &ArgMatches, name: &str) -> Vec<String> {
     matches.get_many(name).into_iter().flatten().cloned().collect()
+}
+
+/// Creates the directory of `--dir`, so that a wrong one fails before the first load.
+fn directory(matches: &ArgMatches) -> Result<PathBuf> {
+    let path = matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory);
+    std::fs::create_dir_all(&path).with_context(|| format!("creating {}; choose another --dir", path.display()))?;
+    Ok(path)
 }
 
 /// The endpoints of a load. Those with the scheme `https` use TLS.
@@ -350,7 +360,7 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
         is_ours_only: matches.get_flag("ours-only"),
         only: many(matches, "only"),
         extra: many(matches, "with"),
-        directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
+        directory: directory(matches)?,
         json: matches.get_one::<PathBuf>("json").cloned(),
         chart: matches.get_one::<PathBuf>("chart").cloned(),
         writes_pages: matches.get_flag("write"),
@@ -371,7 +381,7 @@ fn run_clients(matches: &ArgMatches) -> Result<bool> {
         rounds: number(matches, "rounds"),
         only: many(matches, "only"),
         delay: matches.get_one::<u32>("delay-ms").map(|delay| Duration::from_millis(u64::from(*delay))),
-        directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
+        directory: directory(matches)?,
         writes_pages: matches.get_flag("write"),
     })
 }
@@ -391,13 +401,13 @@ fn run_kubernetes(matches: &ArgMatches) -> Result<bool> {
         search_up_to: is_search.then_some(limit),
         timing: kubernetes::Timing { warm_up: seconds("warm-up"), measured: seconds("seconds"), ends_early: is_search },
         extra: many(matches, "with"),
-        directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
+        directory: directory(matches)?,
     })
 }
 
 fn run_archive(matches: &ArgMatches) -> Result<bool> {
     started::guard()?;
-    let parent = matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory);
+    let parent = directory(matches)?;
     archive::run(&archive::Settings {
         program: std::path::absolute(get::<PathBuf>(matches, "ours"))?,
         turns: number(matches, "turns"),
@@ -416,7 +426,7 @@ fn run_paired(matches: &ArgMatches) -> Result<bool> {
         turns: number(matches, "turns"),
         measured: Duration::from_secs(number(matches, "seconds") as u64),
         keyspace: Rc::new(Keyspace::new(number(matches, "keys"), number(matches, "value-bytes"))),
-        directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
+        directory: directory(matches)?,
     })?;
     Ok(true)
 }
