@@ -6,7 +6,7 @@ use crate::presented::Presented;
 use crate::verify::Refusal;
 use futures_util::task::AtomicWaker;
 use locks::{Mutex, MutexGuard};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -30,6 +30,8 @@ pub struct Register {
 struct State {
     ledger: Ledger,
     connections: Vec<Weak<Admission>>,
+    /// The users of [`Register::spare`].
+    spared: BTreeSet<String>,
     /// By expiry and serial number. Each open connection has a clone of the `Arc`.
     clients: BTreeMap<(i64, String), (Presented, Arc<()>)>,
 }
@@ -87,21 +89,24 @@ impl Register {
         }
     }
 
-    /// Keeps the open connections of a holder for some `time`, even if it is revoked meanwhile. A further call does not
-    /// prolong that, and new connections are refused as usual. It needs a runtime.
-    pub fn spare(self: &Arc<Self>, holder: &Holder, time: Duration) {
-        let is_own = |it: &mut Weak<Admission>| it.upgrade().is_some_and(|it| it.holder.as_ref() == Some(holder));
-        let spared: Vec<_> = self.state.lock().connections.extract_if(.., is_own).collect();
-        if spared.is_empty() {
-            return;
+    /// Keeps the open connections of a user for at most this `time`, even if it is revoked meanwhile. A further call does
+    /// not prolong that, and new connections are refused as usual. It needs a runtime.
+    pub fn spare(self: &Arc<Self>, user: String, time: Duration) {
+        if self.state.lock().spared.insert(user.clone()) {
+            let register = self.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(time).await;
+                register.stop_sparing(&user);
+            });
         }
-        let register = self.clone();
-        tokio::spawn(async move {
-            tokio::time::sleep(time).await;
-            let mut state = register.state.lock();
-            state.connections.extend(spared);
+    }
+
+    /// Ends [`Register::spare`] at once.
+    pub fn stop_sparing(&self, user: &str) {
+        let mut state = self.state.lock();
+        if state.spared.remove(user) {
             end_revoked(state);
-        });
+        }
     }
 
     /// The certificates with which clients have connected, each with whether a connection is open.
@@ -169,7 +174,9 @@ impl State {
 
 fn end_revoked(state: MutexGuard<'_, State>) {
     let open = state.connections.iter().filter_map(Weak::upgrade);
-    let revoked: Vec<_> = open.filter(|it| is_revoked(&state.ledger, it.holder.as_ref())).collect();
+    let is_spared = |it: &Holder| it.kind == HolderKind::Client && state.spared.contains(&it.name);
+    let must_end = |it: &Holder| state.ledger.is_revoked(it) && !is_spared(it);
+    let revoked: Vec<_> = open.filter(|it| it.holder.as_ref().is_some_and(must_end)).collect();
     drop(state);
     for admission in revoked {
         admission.is_revoked.store(true, Ordering::Release);

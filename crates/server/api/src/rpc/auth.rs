@@ -66,8 +66,7 @@ pub(super) async fn user_list(permit: Permit<'_>, request: pb::AuthUserListReque
 }
 
 pub(super) async fn user_delete(permit: Permit<'_>, request: pb::AuthUserDeleteRequest) -> Result<Bytes, Status> {
-    let is_caller = permit.lasting_caller().user == request.name;
-    revocations::before_deletion(permit.handle(), &request.name, is_caller).await?;
+    revocations::before_deletion(permit.handle(), &request.name, permit.is_from(&request.name)).await?;
     submit(permit, InternalRaftRequest { auth_user_delete: Some(request), ..Default::default() }).await
 }
 

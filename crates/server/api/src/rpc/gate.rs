@@ -262,6 +262,11 @@ impl<'a> Permit<'a> {
         }
     }
 
+    /// Whether the caller is this user, or has connected with its certificate.
+    pub(super) fn is_from(&self, user: &str) -> bool {
+        self.caller.user == user || self.gate.client.common_name.as_deref() == Some(user)
+    }
+
     /// The View to read from. The operation is allowed in this very View.
     pub(super) async fn view(&mut self, operation: Operation<'_>) -> Result<View, Error> {
         let view = self.handle().view();

@@ -21,7 +21,7 @@ const SELF_DELETION_TIME: Duration = Duration::from_secs(3);
 pub(super) async fn before_deletion(handle: &Handle, name: &str, is_caller: bool) -> Result<(), Status> {
     let Some(holder) = holder(handle, name).await? else { return Ok(()) };
     if is_caller {
-        handle.settings().certificates.spare(&holder, SELF_DELETION_TIME);
+        handle.settings().certificates.spare(name.to_owned(), SELF_DELETION_TIME);
     }
     handle.revoke(&holder).await.map_err(|error| status_of(&error))
 }

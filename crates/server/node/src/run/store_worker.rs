@@ -343,6 +343,10 @@ impl Context {
             auth_log::log_changes(before, after);
             let roles = before.role_changes(after).filter_map(|[_, new]| Some(&new?.name));
             self.certificates.merge(&tls::Ledger::of_roles(roles));
+            // The last connections of a deleted user must not act as a later one of that name.
+            for user in before.user_changes(after).filter_map(|[_, new]| new) {
+                self.certificates.stop_sparing(&String::from_utf8_lossy(&user.name));
+            }
         }
         if after.is_enabled() && !before.is_enabled() {
             telemetry::slow::forget_keys();
