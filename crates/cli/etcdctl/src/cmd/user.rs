@@ -6,6 +6,7 @@ use cmdline::flag::{Flag, Kind};
 use cmdline::out;
 use cmdline::spec::CommandSpec;
 use cmdline::text::names;
+use quorate_client::ErrorKind;
 
 use crate::global::Session;
 use crate::password;
@@ -59,13 +60,17 @@ pub async fn add(matches: &ArgMatches) -> Result<()> {
 pub async fn delete(matches: &ArgMatches) -> Result<()> {
     let [user] = names(matches, "user delete command requires user name as its argument")?;
     let session = Session::open(matches).await?;
-    let response = session.client.user_delete(&user).await?;
-    if let Err(error) = crate::folder::record_revocations(session.certificate.as_ref(), &session.client).await {
+    let response = session.client.user_delete(&user).await;
+    // A missing user may have been deleted by a command that was interrupted here.
+    let is_gone = response.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::UserNotFound);
+    if is_gone
+        && let Err(error) = crate::folder::record_revocations(session.certificate.as_ref(), &session.client).await
+    {
         cmdline::out::warning(&format!(
             "a restore could undo this ({error}); run `etcdutl cluster remove-client {user}`"
         ));
     }
-    session.style.show(&Answer::AuthChange(AuthChange::UserDeleted(user), response.header))
+    session.style.show(&Answer::AuthChange(AuthChange::UserDeleted(user), response?.header))
 }
 
 /// `user get`

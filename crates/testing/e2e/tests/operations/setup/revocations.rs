@@ -128,3 +128,28 @@ async fn a_deletion_revokes_a_user_without_its_role_and_one_that_deletes_itself(
     assert!(!setup.admin("etcdctl role list").await.contains("brief"));
     setup.refused(&format!("etcdctl role add quorate/revoked/client/app/{}", u64::MAX), "too high").await;
 }
+
+#[tokio::test]
+async fn the_connection_of_a_user_that_deleted_itself_does_not_act_as_its_successor() {
+    let setup = Setup::start("setup-successor", 1, "").await;
+    setup.admin("etcdutl cluster add-client ops --root; etcdctl user add x:y; etcdctl user grant-role x root").await;
+    let stream = probe::handshake(setup.cluster.members[0].client_port, &setup.pair("cluster/ops"), &["h2"]).await;
+    let mut grpc = http2::Client::new(stream.expect("a handshake")).await;
+    let _: PutResponse = grpc.unary(path::PUT, PutRequest { key: "k".into(), ..Default::default() }).await;
+    setup.try_as("ops", "etcdctl --user x:y user delete ops").await.expect("a response");
+
+    setup.admin("etcdctl user add ops --no-password").await;
+    let request = http2::grpc_request(path::PUT).body(()).unwrap();
+    assert!(async { grpc.h2.send_request(request, true)?.0.await }.await.is_err(), "the connection is closed");
+}
+
+#[tokio::test]
+async fn a_repeated_deletion_records_the_revocation_for_a_restore() {
+    let mut setup = Setup::start("setup-repeated-deletion", 1, "").await;
+    setup.admin(&format!("{ADD}; etcdutl cluster add-client ops --root; etcdctl snapshot save s.db")).await;
+    // Like an interrupted command, this one does not write to the admin folder.
+    setup.try_as("ops", "etcdctl user delete app").await.expect("a response");
+    setup.refused("etcdctl user delete app", "user name not found").await;
+    let (output, ..) = restore(&mut setup, "s.db --admin old/admin").await;
+    assert!(output.contains("app is skipped"), "{output}");
+}
