@@ -12,7 +12,7 @@ use std::time::Duration;
 const BUSY_FACTOR: u32 = 3;
 /// Nothing waits for a round that is older. It has a long request, or this member is slower than a quorum.
 const WAIT_MAX: Duration = Duration::from_millis(10);
-/// The shortest round is remembered for one to two of these periods, because the nearest quorum can change.
+/// The shortest round is remembered for one to three of these periods, because the nearest quorum can change.
 const PERIOD: Duration = Duration::from_secs(10);
 /// The number of rounds over which the average is smoothed.
 const SMOOTHING: u32 = 8;
