@@ -6,13 +6,14 @@ use crate::presented::Presented;
 use crate::verify::Refusal;
 use futures_util::task::AtomicWaker;
 use locks::{Mutex, MutexGuard};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 /// The number of clients' certificates that are remembered. Those that expire last are dropped first.
 const CLIENTS_MAX: usize = 1024;
@@ -30,8 +31,8 @@ pub struct Register {
 struct State {
     ledger: Ledger,
     connections: Vec<Weak<Admission>>,
-    /// The users of [`Register::spare`].
-    spared: BTreeSet<String>,
+    /// The users of [`Register::spare`], each with its timer.
+    spared: BTreeMap<String, JoinHandle<()>>,
     /// By expiry and serial number. Each open connection has a clone of the `Arc`.
     clients: BTreeMap<(i64, String), (Presented, Arc<()>)>,
 }
@@ -92,19 +93,20 @@ impl Register {
     /// Keeps the open connections of a user for at most this `time`, even if it is revoked meanwhile. A further call does
     /// not prolong that, and new connections are refused as usual. It needs a runtime.
     pub fn spare(self: &Arc<Self>, user: String, time: Duration) {
-        if self.state.lock().spared.insert(user.clone()) {
+        self.state.lock().spared.entry(user.clone()).or_insert_with(|| {
             let register = self.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(time).await;
                 register.stop_sparing(&user);
-            });
-        }
+            })
+        });
     }
 
     /// Ends [`Register::spare`] at once.
     pub fn stop_sparing(&self, user: &str) {
         let mut state = self.state.lock();
-        if state.spared.remove(user) {
+        if let Some(timer) = state.spared.remove(user) {
+            timer.abort();
             end_revoked(state);
         }
     }
@@ -174,7 +176,7 @@ impl State {
 
 fn end_revoked(state: MutexGuard<'_, State>) {
     let open = state.connections.iter().filter_map(Weak::upgrade);
-    let is_spared = |it: &Holder| it.kind == HolderKind::Client && state.spared.contains(&it.name);
+    let is_spared = |it: &Holder| it.kind == HolderKind::Client && state.spared.contains_key(&it.name);
     let must_end = |it: &Holder| state.ledger.is_revoked(it) && !is_spared(it);
     let revoked: Vec<_> = open.filter(|it| it.holder.as_ref().is_some_and(must_end)).collect();
     drop(state);

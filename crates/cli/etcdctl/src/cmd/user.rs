@@ -67,7 +67,7 @@ pub async fn delete(matches: &ArgMatches) -> Result<()> {
         && let Err(error) = crate::folder::record_revocations(session.certificate.as_ref(), &session.client).await
     {
         cmdline::out::warning(&format!(
-            "a restore could undo this ({error}); run `etcdutl cluster remove-client {user}`"
+            "the admin folder may lack revocations that a restore needs ({error}); repeat this command"
         ));
     }
     session.style.show(&Answer::AuthChange(AuthChange::UserDeleted(user), response?.header))
