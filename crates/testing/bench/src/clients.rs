@@ -43,14 +43,14 @@ pub fn run(settings: &Settings) -> Result<bool> {
     if rows.iter().any(|row| matches!(row.driver, Driver::H2load(_))) {
         Command::new("h2load").arg("--version").output().context("h2load is missing; install nghttp2-client")?;
     }
-    let mut order = [(Side::Ours, settings.programs[0].as_path()), (Side::Etcd, settings.programs[1].as_path())];
-    let origin = Origin::of(order)?;
+    let program = |side: Side| settings.programs[side as usize].as_path();
+    let origin = Origin::of(Side::BOTH.map(|side| (side, program(side))))?;
     let (mut samples, mut problems) = (Vec::new(), Vec::new());
     for round in 1..=settings.rounds {
         for row in &rows {
-            for (side, program) in order {
+            for side in Side::in_round(round) {
                 let label = format!("round {round}  {side:?}  {:<17}", row.name);
-                match measure(settings, program, row) {
+                match measure(settings, program(side), row) {
                     Ok(measurement) => {
                         let Measurement { rate, server_us_per_request, .. } = measurement;
                         println!("{label} {rate:>9.1}/s  servers {server_us_per_request:.1} us");
@@ -63,7 +63,6 @@ pub fn run(settings: &Settings) -> Result<bool> {
                 }
             }
         }
-        order.reverse();
     }
     let lines: Vec<[Line; 4]> = rows.iter().map(|row| row.lines(&samples)).collect();
     print!("\n{}\n{}\n{}", origin.lines(), report::table(lines.as_flattened()), rates(&lines));

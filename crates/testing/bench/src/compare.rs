@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   round 1:  ours ×3   etcd ×3   ours ×1   etcd ×1   ours ×3 TLS   etcd ×3 TLS   ours restarted   etcd restarted
-//!   round 2:  ours ×3   …
+//!   round 2:  etcd ×3   ours ×3   …
 //! ```
 //!
 //! Only one cluster runs at a time, because even the heartbeats of an idle cluster are measurable on few cores. A
@@ -91,7 +91,7 @@ pub fn run(plan: &Plan) -> Result<bool> {
     let machine = Machine::here(&plan.directory);
     // Record this first, because the programs may be rebuilt during the run.
     let with_v2 = plan.etcd_v2.as_deref().filter(|_| plan.wants(V2)).map(|program| (Side::Etcd, program));
-    let origin = Origin::of(plan.sides().map(|side| (side, plan.program(side))).chain(with_v2))?;
+    let origin = Origin::of(plan.sides(1).map(|side| (side, plan.program(side))).chain(with_v2))?;
     let keyspace = Rc::new(Keyspace::new(plan.keys, plan.value_bytes));
     let mut findings = Findings::default();
     for round in 1..=plan.rounds {
@@ -100,14 +100,14 @@ pub fn run(plan: &Plan) -> Result<bool> {
             if !has_memory && !ROWS.iter().any(|row| row.setup == setup && plan.wants(row.name)) {
                 continue;
             }
-            for side in plan.sides() {
+            for side in plan.sides(round) {
                 if let Err(error) = one_cluster(plan, &keyspace, round, side, setup, &mut findings) {
                     findings.problem(round, side, "cluster", &format!("{error:#}"));
                 }
             }
         }
         for group in GROUPS.iter().filter(|group| group.rows.iter().any(|row| plan.wants(row))) {
-            for side in plan.sides() {
+            for side in plan.sides(round) {
                 let directory = plan.cluster_directory(round, side, group.name);
                 let mut report = |row, measurement| findings.row(round, side, row, measurement);
                 if let Err(error) = group.measure(plan.program(side), &directory, plan, &mut report) {
@@ -116,7 +116,7 @@ pub fn run(plan: &Plan) -> Result<bool> {
             }
         }
         for (name, measure, describe) in &STANDALONE {
-            for side in plan.sides().filter(|_| plan.wants(name)) {
+            for side in plan.sides(round).filter(|_| plan.wants(name)) {
                 let program = match (*name, side, &plan.etcd_v2) {
                     (V2, _, None) => continue,
                     (V2, Side::Etcd, Some(program)) => program,
@@ -127,7 +127,7 @@ pub fn run(plan: &Plan) -> Result<bool> {
             }
         }
         for (name, flood) in Flood::NAMES {
-            for side in plan.sides().filter(|_| plan.wants(name) || plan.wants(FLOODS)) {
+            for side in plan.sides(round).filter(|_| plan.wants(name) || plan.wants(FLOODS)) {
                 let directory = plan.cluster_directory(round, side, name);
                 let result = floods::measure(flood, plan.program(side), &directory, plan);
                 findings.standalone(round, side, name, result, floods::describe);

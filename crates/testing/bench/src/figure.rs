@@ -19,8 +19,13 @@ pub enum Side {
 }
 
 impl Side {
-    /// Both programs, in the order in which they are measured.
+    /// Both programs, in the order of the first round.
     pub const BOTH: [Self; 2] = [Self::Ours, Self::Etcd];
+
+    /// A cluster leaves work for the disk and the kernel, which the next one pays for. The order therefore alternates.
+    pub fn in_round(round: usize) -> [Self; 2] {
+        if round.is_multiple_of(2) { [Self::Etcd, Self::Ours] } else { Self::BOTH }
+    }
 }
 
 /// Which member a load goes to.

@@ -49,9 +49,9 @@ impl Plan {
         (self.only.is_empty() && !is_skipped) || self.only.iter().any(|wanted| wanted == name)
     }
 
-    /// The programs that are measured, in order.
-    pub fn sides(&self) -> impl Iterator<Item = Side> {
-        Side::BOTH.into_iter().filter(|side| *side == Side::Ours || !self.is_ours_only)
+    /// The programs that are measured, in the order of this round.
+    pub fn sides(&self, round: usize) -> impl Iterator<Item = Side> {
+        Side::in_round(round).into_iter().filter(|side| *side == Side::Ours || !self.is_ours_only)
     }
 
     /// The extra flags of a member that stores this many bytes of values.

@@ -2,9 +2,9 @@
 
 use crate::figure::{Goal, Line, Unit};
 
-/// Formats the lines as a table with aligned columns.
+/// Formats the lines as a table with aligned columns. It omits the last two unless a line has a goal.
 pub fn table(lines: &[Line]) -> String {
-    let header = ["", "ours", "etcd", "ratio", "goal", "met"].map(str::to_owned);
+    let header = ["", "ours", "etcd", "ours/etcd", "goal", "met"].map(str::to_owned);
     let row = |line: &Line| {
         let cell = |median: Option<f64>, rounds: &[f64]| {
             median.map_or("-".to_owned(), |value| with_spread(value, rounds, line.unit))
@@ -21,10 +21,11 @@ pub fn table(lines: &[Line]) -> String {
     let rows: Vec<[String; 6]> = std::iter::once(header).chain(lines.iter().map(row)).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: [usize; 6] = std::array::from_fn(width);
+    let columns = if lines.iter().any(|line| line.goal.is_some()) { 6 } else { 4 };
     let mut text = String::new();
     for row in &rows {
         let mut line = format!("{:<1$}", row[0], widths[0]);
-        for (cell, width) in row.iter().zip(widths).skip(1) {
+        for (cell, width) in row.iter().zip(widths).take(columns).skip(1) {
             line.push_str(&format!("  {cell:>width$}"));
         }
         text.push_str(line.trim_end());
@@ -121,9 +122,10 @@ mod tests {
             etcd: Some(1.5),
             ..line.clone()
         };
-        let wanted = "                                  ours       etcd  ratio    goal  met\n\
-                      put         40,000 /s (39,000..41,000)  18,500 /s   2.16    >= 2  yes\n\
-                      one client                           -    1.50 ms      -  <= 0.5    -\n";
-        assert_eq!(table(&[line, latency]), wanted);
+        let wanted = "                                  ours       etcd  ours/etcd    goal  met\n\
+                      put         40,000 /s (39,000..41,000)  18,500 /s       2.16    >= 2  yes\n\
+                      one client                           -    1.50 ms          -  <= 0.5    -\n";
+        assert_eq!(table(&[line.clone(), latency]), wanted);
+        assert!(table(&[Line { goal: None, met: None, ..line }]).ends_with(" 2.16\n"));
     }
 }
