@@ -3,7 +3,7 @@
 use crate::ports::Ports;
 use crate::process::Process;
 use crate::slow_disk::SlowDisk;
-use crate::wait::TIMEOUT;
+use crate::wait::{TIMEOUT, until};
 use crate::{command, log};
 use client::{Client, Config, Pair, Tls};
 use proto::etcdserverpb::StatusResponse;
@@ -255,8 +255,21 @@ impl Member {
     }
 
     /// Its stdout and stderr so far, across restarts.
+    ///
+    /// A separate thread writes the log. A line can appear after the response to its request, and SIGKILL can lose it.
+    /// Use [`Member::logged`] to expect a line from a running process.
     pub fn output(&self) -> String {
         log::read(&self.log)
+    }
+
+    /// Waits until a complete line of [`Member::output`] contains `text`, and returns the first such line.
+    pub async fn logged(&self, text: &str) -> String {
+        until(&format!("{} logs {text:?}", self.name), async || {
+            let output = self.output();
+            let line = output.split_inclusive('\n').find(|line| line.contains(text))?;
+            line.strip_suffix('\n').map(str::to_owned)
+        })
+        .await
     }
 
     /// The last lines of [`Member::output`].

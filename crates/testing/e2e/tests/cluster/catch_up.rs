@@ -12,8 +12,8 @@ use tokio::sync::watch;
 const INSTALLED: &str = "applied snapshot";
 
 /// Kills one member, waits for `missed` writes, restarts it, and checks that it catches up under load. Returns its log
-/// since the restart.
-async fn catch_up_after(title: &str, catch_up_entries: &str, missed: usize) -> String {
+/// since the restart. The text `awaited` must appear in it.
+async fn catch_up_after(title: &str, catch_up_entries: &str, missed: usize, awaited: Option<&str>) -> String {
     let flags = ["--snapshot-count", "100", "--snapshot-catchup-entries", catch_up_entries];
     let mut cluster = Cluster::start(title, 3, &flags).await;
     let away = cluster.others(cluster.leader().await)[0];
@@ -39,6 +39,10 @@ async fn catch_up_after(title: &str, catch_up_entries: &str, missed: usize) -> S
     let acknowledged = load.stop().await;
     load::expect_all(&cluster.members[away].client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
+    if let Some(text) = awaited {
+        testkit::until(text, async || cluster.members[away].output()[output_before..].contains(text).then_some(()))
+            .await;
+    }
 
     // The received state survives a crash.
     cluster.members[away].kill();
@@ -51,14 +55,13 @@ async fn catch_up_after(title: &str, catch_up_entries: &str, missed: usize) -> S
 
 #[tokio::test]
 async fn from_the_log() {
-    let output = catch_up_after("catch-up-log", "500000", 1_200).await;
+    let output = catch_up_after("catch-up-log", "500000", 1_200, None).await;
     assert!(!output.contains(INSTALLED), "the log was long enough, yet a snapshot was sent");
 }
 
 #[tokio::test]
 async fn from_a_snapshot_when_the_log_is_truncated() {
-    let output = catch_up_after("catch-up-snapshot", "10", 600).await;
-    assert!(output.contains(INSTALLED), "the log was too short, yet no snapshot was installed");
+    catch_up_after("catch-up-snapshot", "10", 600, Some(INSTALLED)).await;
 }
 
 /// Relays connections to a peer port. Each snapshot increments `snapshots`, and waits until `is_open` is set.

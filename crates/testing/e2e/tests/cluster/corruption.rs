@@ -119,8 +119,8 @@ async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
     refused("a watch on the corrupt member", first_response(watched).await);
     let name = format!("\"member-id\":\"{:x}\"", named.member_id);
     let names = |line: &str| line.contains("differs from the majority") && line.contains(&name);
-    let output = cluster.members[0].output() + &cluster.members[1].output() + &cluster.members[2].output();
-    assert!(output.lines().any(names), "the logs name the cause and the member");
+    let is_logged = || cluster.members.iter().any(|member| member.output().lines().any(names));
+    testkit::until("the logs name the cause and the member", async || is_logged().then_some(())).await;
 }
 
 /// Waits for the first response of a watch, or its error.

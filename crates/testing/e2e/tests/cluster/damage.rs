@@ -37,9 +37,7 @@ async fn torn(title: &str, tear: impl Fn(&Path)) {
     cluster.leader().await;
     cluster.wait_until_consistent().await;
     load::expect_all(&cluster.members[1].client(), "load", &acknowledged).await;
-    let output = cluster.members[1].output();
-    let cut = output.lines().find(|line| line.contains("torn by a crash and has been truncated"));
-    let cut = cut.unwrap_or_else(|| panic!("the truncation is not logged"));
+    let cut = cluster.members[1].logged("torn by a crash and has been truncated").await;
     assert!(cut.contains(path.file_name().and_then(|name| name.to_str()).expect("a name")), "{cut}");
 }
 

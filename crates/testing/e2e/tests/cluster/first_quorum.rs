@@ -60,8 +60,11 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
     cluster.members[1].start();
     cluster.leader().await;
     // The log is in chronological order.
-    let output = cluster.members[0].output();
-    assert!(output.rfind("elected leader") > output.rfind(NO_QUORUM), "{output}");
+    testkit::until("the election is logged after the last warning", async || {
+        let output = cluster.members[0].output();
+        (output.rfind("elected leader") > output.rfind(NO_QUORUM)).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -97,6 +100,7 @@ async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
     cluster.members[0].flags(&["--initial-cluster-token", "another", "--initial-cluster", &also]);
     cluster.members[0].start();
     cluster.leader().await;
+    testkit::until("both flags are logged", async || (ignored(&cluster.members[0]).len() >= 2).then_some(())).await;
     assert_eq!(ignored(&cluster.members[0]), ["initial-cluster-token", "initial-cluster"]);
     assert_eq!(cluster.id(0).await, id, "the member keeps its id");
 
@@ -105,8 +109,7 @@ async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
     cluster.members[0].flags(&["--initial-advertise-peer-urls", "http://127.0.0.1:1"]);
     cluster.members[0].start();
     cluster.leader().await;
-    let output = cluster.members[0].output();
-    let found = output.lines().find(|line| line.contains("etcdctl member update")).expect("advice is logged");
+    let found = cluster.members[0].logged("etcdctl member update").await;
     let command = format!("etcdctl member update {id:x} --peer-urls=http://127.0.0.1:1");
     assert!(found.contains(&command) && found.contains(&cluster.members[0].peer_url()), "{found}");
 }

@@ -107,8 +107,9 @@ async fn expect_full_disk_reported(member: &Member) {
     let waits = (503, format!("{{\"health\":\"false\",\"reason\":\"RANGE ERROR:{FULL}\"}}\n"));
     assert!(health == reads || health == waits, "{health:?}");
 
-    let output = records(member, "no space left on device: writes to the ");
-    let last = output.last().expect("the member logs it");
+    let last =
+        testkit::until("the member logs it", async || records(member, "no space left on device: writes to the ").pop())
+            .await;
     let file = last["file"].as_str().expect("a file");
     assert!(file.starts_with(member.data.to_str().expect("UTF-8")), "{last}");
     assert_eq!(last["error"], "No space left on device (os error 28)");
@@ -301,6 +302,7 @@ mod privileged {
             more.then_some(())
         })
         .await;
+        cluster.members[0].logged("starting an etcd server").await;
         assert_eq!(
             cluster.members[0].output().matches("starting an etcd server").count(),
             1,

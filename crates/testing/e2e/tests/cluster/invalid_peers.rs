@@ -109,6 +109,7 @@ async fn invalid_proposals_never_enter_the_log() {
     let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
     assert_eq!(cluster.client().range(forged_key).await.expect("a range").kvs, [], "proposed by a non-member");
     for member in &cluster.members {
+        member.logged("starting an etcd server").await;
         assert_eq!(member.output().matches("starting an etcd server").count(), 1, "the member did not restart");
     }
     // As a control, the same put is applied if a member forwards it, even next to an invalid entry.
@@ -166,9 +167,8 @@ async fn invalid_raft_messages_crash_no_member() {
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
     for member in &cluster.members {
-        let output = member.output();
-        let record = output.lines().find(|line| line.contains("refused a Raft message")).expect("a log record");
+        let record = member.logged("refused a Raft message").await;
         assert!(record.contains("\"remote-peer-id\":\"57a2\"") && record.contains("leads in that term"), "{record}");
-        assert_eq!(output.matches("starting an etcd server").count(), 1, "the member did not restart");
+        assert_eq!(member.output().matches("starting an etcd server").count(), 1, "the member did not restart");
     }
 }

@@ -95,6 +95,8 @@ async fn only_an_interrupted_compaction_is_logged_after_a_restart() {
         cluster.leader().await;
         // It waits for all earlier work.
         defragment(&cluster.members[0]).await;
+        let is_logged = async || (records(&cluster.members[0], FINISHED).len() >= lines).then_some(());
+        testkit::until("the compaction is logged", is_logged).await;
         assert_eq!(records(&cluster.members[0], FINISHED).len(), lines);
     }
     assert!(!cluster.members[0].data.join("member/compacting").exists());

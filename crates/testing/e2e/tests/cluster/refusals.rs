@@ -152,7 +152,7 @@ async fn a_directory_in_which_the_next_segment_cannot_be_created() {
     allow(&snapshots, 0o500);
     without_root(|| member.start());
     cluster.leader().await;
-    assert!(cluster.members[0].output().contains("snapshots cannot be stored"));
+    cluster.members[0].logged("snapshots cannot be stored").await;
 }
 
 #[test]

@@ -67,7 +67,7 @@ async fn grow_and_repair(title: &str, records_limit: bool) {
     damage::flip_bit(&file, offset);
     first.start();
     cluster.leader().await;
-    assert!(cluster.members[0].output().contains("store-from-log"));
+    cluster.members[0].logged("store-from-log").await;
     assert_eq!(roles(&cluster.members[0]).await, before);
     cluster.members[0].client().put(PutRequest { key: "a".into(), ..PutRequest::default() }).await.expect("a put");
     cluster.wait_until_consistent().await;
@@ -140,7 +140,7 @@ async fn the_limit_of_the_proposer_holds_on_all_members() {
     cluster.members[1].start();
     cluster.leader().await;
     assert_eq!(roles(&cluster.members[1]).await, before);
-    assert!(cluster.members[1].output().contains("--max-learners is below the number of learners"));
+    cluster.members[1].logged("--max-learners is below the number of learners").await;
 }
 
 #[tokio::test]

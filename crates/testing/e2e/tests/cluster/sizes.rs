@@ -12,8 +12,7 @@ async fn an_even_number_of_members_logs_a_warning() {
     let acknowledged = load.stop().await;
     load::expect_all(&cluster.client(), "load", &acknowledged).await;
     for member in &cluster.members {
-        let output = member.output();
-        let warning = output.lines().find(|line| line.contains("even number of members")).expect("a warning");
+        let warning = member.logged("even number of members").await;
         for fragment in
             ["\"level\":\"warn\"", "tolerates no more failures", "\"members\":2", "\"tolerated-failures\":0"]
         {

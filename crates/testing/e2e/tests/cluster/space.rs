@@ -52,7 +52,8 @@ async fn the_quota_blocks_writes_until_space_is_free() {
     let client = cluster.client();
     fill(&client).await;
     assert!(alarms(&client).await > 0);
-    assert!(cluster.members.iter().any(|member| member.output().contains(RAISED)));
+    let is_logged = || cluster.members.iter().any(|member| member.output().contains(RAISED));
+    testkit::until("the alarm is logged", async || is_logged().then_some(())).await;
     empty(&client).await;
     testkit::until("the alarms are disarmed", async || (alarms(&client).await == 0).then_some(())).await;
     // Another member's usage may still include the compacted data.

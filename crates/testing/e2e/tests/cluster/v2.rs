@@ -171,7 +171,7 @@ async fn a_member_that_installs_a_snapshot_knows_the_changes_and_the_ttls() {
     cluster.start_all();
     cluster.leader().await;
     succeed(port, "GET /other?quorum=true").await;
-    assert!(cluster.members[behind].output().contains("applied snapshot"));
+    cluster.members[behind].logged("applied snapshot").await;
     assert_eq!(succeed(port, "GET /a?wait=true&waitIndex=3").await["action"], "compareAndDelete");
     cluster.make_leader(behind).await;
     assert_eq!(succeed(port, "GET /b?wait=true&waitIndex=205").await["action"], "expire");

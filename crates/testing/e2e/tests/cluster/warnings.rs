@@ -89,6 +89,7 @@ async fn a_refused_peer_is_logged_once_with_the_reason() {
             let request = http1::request("GET", "/raft/stream/message/57a2", &headers, "");
             assert_eq!(http1::ask(member.peer_port, request).await.status.as_u16(), status, "{reason}");
         }
+        testkit::until("the refusal is logged", async || (warnings(member).len() > before).then_some(())).await;
         let new = &warnings(member)[before..];
         assert_eq!(new.len(), 1, "{new:#?}");
         assert_eq!(new[0]["msg"], "refused a member at the peer port");
@@ -108,6 +109,8 @@ async fn messages_for_another_member_are_logged_once_with_the_reason() {
     for _ in 0..20 {
         assert_eq!(post(member, header.cluster_id, &message).await, 403);
     }
+    let is_logged = || warnings(member).iter().any(|warning| warning["remote-peer-id"] == "57a2");
+    testkit::until("the refusal is logged", async || is_logged().then_some(())).await;
     let mut output = warnings(member);
     output.retain(|warning| warning["remote-peer-id"] == "57a2");
     assert_eq!(output.len(), 1, "{output:#?}");
@@ -132,9 +135,11 @@ async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
             records(member, NO_QUORUM).iter().skip(1).any(names_the_mismatch).then_some(())
         })
         .await;
+        member.logged("refused a member at the peer port").await;
         let refusal = &records(member, "refused a member at the peer port")[0];
         assert_eq!(refusal["error"], "request cluster ID mismatch", "Bitnami's script must not delete the data");
         for message in ["refused a member at the peer port", "request sent was ignored by remote peer"] {
+            testkit::until(message, async || records(member, message).pop()).await;
             let lines = records(member, message);
             let once_a_minute = 1..=1 + begun.elapsed().as_secs() / 60;
             assert!(once_a_minute.contains(&(lines.len() as u64)), "{message:?} of {}: {lines:#?}", member.name);

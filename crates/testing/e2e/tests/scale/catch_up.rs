@@ -71,6 +71,7 @@ async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
     let per_second = testkit::within("the member has caught up", STEP_TIMEOUT, &mut has_caught_up).await;
     let (rate, retained) = (per_second * VALUE_BYTES as f64 / MIB as f64, retained_most / MIB);
     println!("caught up in {:.0?} at {rate:.0} MiB/s of writes; {retained} MiB were retained", started.elapsed());
+    member.logged("applied snapshot").await;
     assert_eq!(member.output().matches("applied snapshot").count(), 1);
 }
 

@@ -28,6 +28,8 @@ async fn stopped_cluster(tokens: &str) -> Cluster {
     }
     // The entry of this write makes the commit index of the earlier ones durable.
     Etcdctl::new(&ours("etcdctl"), &cluster.members).succeed(&format!("{ROOT} put last write"));
+    // SIGKILL loses the lines that are still queued.
+    cluster.members[0].logged("ready to serve client requests").await;
     cluster.kill_all();
     cluster.members.iter_mut().for_each(|member| member.flags(&SHORT));
     cluster

@@ -20,13 +20,13 @@ async fn endpoints_that_are_down_are_skipped_and_tried_again() {
     let gateway = launch(plan("gateway", testkit::our_program(), &cluster, 0), &["--retry-delay=50ms"]).await;
     let all = reached(&gateway).await;
     assert_eq!(all.len(), 3);
-    assert!(gateway.output().contains("ready to proxy client requests"));
+    gateway.logged("ready to proxy client requests").await;
 
     let follower = cluster.others(cluster.leader().await)[0];
     let id = cluster.id(follower).await;
     cluster.members[follower].kill();
     assert_eq!(reached(&gateway).await, &all - &BTreeSet::from([id]));
-    assert!(gateway.output().contains("deactivated endpoint"));
+    gateway.logged("deactivated endpoint").await;
     cluster.members[follower].start();
     until("it is used again", async || (reached(&gateway).await == all).then_some(())).await;
 }

@@ -70,7 +70,7 @@ async fn the_wait_for_a_peer_ends_with_a_signal_a_refusal_or_its_start() {
     cluster.members[others[0]].flags(&SHORT);
     cluster.members[others[0]].start();
     expect_values(&mut cluster.members[follower]).await;
-    assert_eq!(repairs(&cluster.members[follower]), ["store-from-peer"]);
+    assert_eq!(repairs(&cluster.members[follower], 1).await, ["store-from-peer"]);
 }
 
 /// Accepts connections until one has a request about a snapshot.
@@ -131,8 +131,8 @@ async fn a_snapshot_that_is_changed_or_cut_in_transit_is_fetched_again() {
     let member = &mut cluster.members[follower];
     tokio::spawn(faulty_proxy(TcpListener::bind(("127.0.0.1", member.peer_port)).await.unwrap(), hidden));
     expect_values(member).await;
-    let output = member.output();
-    assert!(output.contains("corrupted in transit") && output.contains("the transfer was interrupted"), "{output}");
+    member.logged("corrupted in transit").await;
+    member.logged("the transfer was interrupted").await;
     assert_eq!(std::fs::read_dir(member.data.join("member/snap")).unwrap().count(), 1, "only the guard is left");
 }
 
@@ -167,7 +167,7 @@ async fn a_snapshot_is_pushed_with_generated_certificates() {
     let (mut cluster, follower, _) = damage(cluster).await;
     cluster.members[follower].start();
     expect_values(&mut cluster.members[follower]).await;
-    assert_eq!(repairs(&cluster.members[follower]), ["wal", "store-from-peer"]);
+    assert_eq!(repairs(&cluster.members[follower], 2).await, ["wal", "store-from-peer"]);
 }
 
 #[tokio::test]
@@ -188,7 +188,7 @@ async fn a_verified_certificate_suffices_for_a_snapshot_but_not_for_a_rejoin() {
     cluster.members[follower].flags(&[&elsewhere]);
     cluster.members[follower].start();
     expect_values(&mut cluster.members[follower]).await;
-    assert_eq!(repairs(&cluster.members[follower]), ["wal", "store-from-peer"]);
+    assert_eq!(repairs(&cluster.members[follower], 2).await, ["wal", "store-from-peer"]);
 
     let member = &mut cluster.members[follower];
     member.kill();
@@ -321,7 +321,7 @@ mod timed {
         let _transfer = next_request(&listener).await;
         cluster.members[others[1]].start();
         expect_values(&mut cluster.members[follower]).await;
-        assert!(cluster.members[follower].output().contains("failed to receive a snapshot for the repair"));
+        cluster.members[follower].logged("failed to receive a snapshot for the repair").await;
     }
 }
 

@@ -11,17 +11,18 @@ async fn a_follower_repairs_each_log_from_the_other_and_keeps_its_id() {
     fill(&cluster).await;
     let follower = cluster.others(cluster.leader().await)[0];
     let id = cluster.id(follower).await;
-    for log in [Log::Revisions, Log::WriteAhead] {
+    for (log, count) in [(Log::Revisions, 1), (Log::WriteAhead, 2)] {
         let member = &mut cluster.members[follower];
         member.kill();
         flip(member, log, 10);
         member.start();
         expect_values(member).await;
+        assert_eq!(repairs(member, count).await.len(), count);
         assert_eq!(cluster.id(follower).await, id);
         cluster.wait_until_consistent().await;
     }
     let member = &mut cluster.members[follower];
-    assert_eq!(repairs(member), ["store-from-log", "wal"]);
+    assert_eq!(repairs(member, 2).await, ["store-from-log", "wal"]);
 
     // An empty log has lost the vote.
     member.terminate().await;
@@ -45,7 +46,7 @@ async fn all_members_are_damaged_at_different_places() {
     cluster.wait_until_consistent().await;
     for member in &mut cluster.members {
         expect_values(member).await;
-        assert_eq!(repairs(member).len(), 1);
+        assert_eq!(repairs(member, 1).await.len(), 1);
     }
 
     // A repair also precedes a forced new cluster.
@@ -71,20 +72,21 @@ mod timed {
         let follower = cluster.others(cluster.leader().await)[0];
         let member = &mut cluster.members[follower];
         let (wal, unmounted) = (member.data.with_extension("wal"), member.data.with_extension("unmounted"));
-        for volume in [member.data.clone(), wal.clone()] {
+        for (volume, count) in [(member.data.clone(), 1), (wal.clone(), 2)] {
             member.kill();
             damage::copy(&wal, &unmounted);
             damage::wipe(&volume);
             member.start();
             expect_values(member).await;
+            assert_eq!(repairs(member, count).await.len(), count);
         }
-        assert_eq!(repairs(member), ["store-from-log", "rejoin"]);
+        assert_eq!(repairs(member, 2).await, ["store-from-log", "rejoin"]);
 
         // The log of the old id is mounted again, beside the store of its successor.
         member.terminate().await;
         damage::copy(&unmounted, &wal);
         member.start();
         expect_values(member).await;
-        assert_eq!(repairs(member), ["store-from-log", "rejoin", "rejoin"]);
+        assert_eq!(repairs(member, 3).await, ["store-from-log", "rejoin", "rejoin"]);
     }
 }

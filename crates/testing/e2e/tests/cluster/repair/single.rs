@@ -118,7 +118,7 @@ async fn both_logs_are_repaired_with_a_wal_dir() {
     flip(member, Log::WriteAhead, 10);
     member.start();
     expect_values(member).await;
-    assert_eq!(repairs(member), ["store-from-log", "wal"]);
+    assert_eq!(repairs(member, 2).await, ["store-from-log", "wal"]);
     assert!(disk::is_same_directory(&member.data.join("member/log"), &wal.join("log")));
 }
 

@@ -45,9 +45,13 @@ pub async fn expect_values(member: &mut Member) {
     assert!(kvs.iter().map(|kv| kv.value.clone()).eq((0..KEYS).map(value)), "{} has other values", member.name);
 }
 
-/// The kinds of the repairs in its log.
-pub fn repairs(member: &Member) -> Vec<String> {
-    let records = records(member, "repaired the data of this member; its disk may be failing");
+/// Waits until its log has at least `count` repairs. Returns the kinds of all of them.
+pub async fn repairs(member: &Member, count: usize) -> Vec<String> {
+    let records = until(&format!("{} logs {count} repairs", member.name), async || {
+        let records = records(member, "repaired the data of this member; its disk may be failing");
+        (records.len() >= count).then_some(records)
+    })
+    .await;
     records.iter().map(|record| record["kind"].as_str().expect("a kind").to_owned()).collect()
 }
 

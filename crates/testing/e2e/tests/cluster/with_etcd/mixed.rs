@@ -245,7 +245,7 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
         assert_eq!(member.client_urls, [named.client_url()]);
     }
     cluster.wait_until_consistent().await;
-    assert!(cluster.members[to].output().contains("applied snapshot"), "it was brought up to date some other way");
+    cluster.members[to].logged("applied snapshot").await;
 }
 
 #[tokio::test]

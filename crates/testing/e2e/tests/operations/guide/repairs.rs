@@ -178,6 +178,7 @@ mod with_tools {
         testkit::clock::attach(&mut cluster.members[2], &clock);
         cluster.start_all();
         cluster.make_leader(0).await;
+        cluster.members[2].logged("starting an etcd server").await;
         // Its machine restarts with a wrong clock.
         cluster.members[2].kill();
         testkit::clock::set(&clock, 400 * 24 * 60 * 60).expect("the clock is set");

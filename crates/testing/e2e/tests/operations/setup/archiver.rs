@@ -94,6 +94,9 @@ async fn it_uses_the_client_port_only_with_a_certificate_of_its_own() {
         setup.configure(0, &format!("archive-args: [--interval=50ms, --endpoints, '{}', {flags}]\n", url.trim()));
         setup.start_all().await;
         expect_archived(&setup).await;
+        if flags != own {
+            until("the archiver follows its member", async || socket_name(&setup)).await;
+        }
         assert_eq!(socket_name(&setup).is_none(), flags == own, "{flags}");
     }
 }

@@ -89,7 +89,7 @@ async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unk
 
     testkit::archiver::toggle_outage(&setup.path("backup"));
     setup.start_all().await;
-    assert!(setup.cluster.members[0].output().contains("cannot check whether the archive has data"));
+    setup.cluster.members[0].logged("cannot check whether the archive has data").await;
     let finds = async || {
         setup
             .try_as("admin", "etcdctl doctor --production")

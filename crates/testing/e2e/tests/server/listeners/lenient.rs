@@ -51,5 +51,5 @@ async fn localhost_is_bound_with_ipv4() {
     cluster.members[0].flags(&[&url]);
     cluster.start_all();
     cluster.leader().await;
-    assert!(cluster.members[0].output().contains(r#""address":"127.0.0.1:"#));
+    cluster.members[0].logged(r#""address":"127.0.0.1:"#).await;
 }

@@ -141,12 +141,12 @@ mod with_etcd {
         // The storage version is set in the background.
         let status = async || member.status().await.filter(|status| status.storage_version == "3.7.0");
         let status = testkit::until("the storage version is set", status).await;
-        let output = member.output();
+        configured.stop().await;
+        let output = configured.cluster.members[0].output();
         let mut records = output.lines().filter_map(|line| serde_json::from_str::<BTreeMap<String, Value>>(line).ok());
         let record = records.rfind(|record| record.get("msg").is_some_and(|text| text == "starting an etcd server"));
         let mut record = record.unwrap_or_else(|| panic!("no record of the start: {output}"));
         record.retain(|name, _| !OWN.contains(&name.as_str()));
-        configured.stop().await;
         let versions = Value::from(status.storage_version);
         (list.header.expect("a header").cluster_id, format!("{:?}", list.members), versions, record)
     }

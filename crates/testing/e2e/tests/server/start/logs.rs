@@ -60,7 +60,8 @@ async fn a_full_log_file_is_rotated_and_compressed() {
         (names.len() == 2 && names[0].starts_with("etcd-2") && names[0].ends_with(".log.gz")).then_some(())
     })
     .await;
-    let log = std::fs::read_to_string(&path).expect("a new file");
+    let read = async || std::fs::read_to_string(&path).ok().filter(|log| log.contains('\n'));
+    let log = until("the new file has a line", read).await;
     assert!(log.starts_with("{\"level\":") && log.len() < 1 << 20);
 }
 

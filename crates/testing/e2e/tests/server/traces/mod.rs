@@ -218,7 +218,7 @@ async fn a_collector_that_is_down_causes_one_warning_and_gets_spans_when_it_is_b
     const WARNING: &str = "failed to export spans";
     let ports = Ports::reserve();
     let single = Single::start_as(our_program(), &flags(&format!("127.0.0.1:{}", ports.port(0)))).await;
-    assert!(single.output().contains("distributed tracing setup enabled"));
+    single.logged("distributed tracing setup enabled").await;
     // These are more spans than one batch has.
     for _ in 0..250 {
         assert_eq!(call(&single, 1, path::PUT, put("a")).await, "0");

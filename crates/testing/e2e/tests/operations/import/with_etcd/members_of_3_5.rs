@@ -50,7 +50,7 @@ async fn after_promotions_and_an_update() {
         cluster.members[number].start();
         cluster.leader().await;
         assert_eq!(list(&cluster, number).await, expected);
-        assert!(cluster.members[number].output().contains("the member list in etcd's database is stale"));
+        cluster.members[number].logged("the member list in etcd's database is stale").await;
     }
     // The two have a majority only as voters.
     cluster.members[1].kill();

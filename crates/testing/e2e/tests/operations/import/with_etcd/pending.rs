@@ -90,7 +90,7 @@ async fn with_an_uninstalled_leader_snapshot() {
     cluster.leader().await;
     expect_all(&cluster.members[away].client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
-    assert!(cluster.members[away].output().contains("took over the data of an etcd member"));
+    cluster.members[away].logged("took over the data of an etcd member").await;
 }
 
 /// The database of a new member has no term until its first snapshot is installed.

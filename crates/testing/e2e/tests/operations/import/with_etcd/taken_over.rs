@@ -8,13 +8,11 @@ use std::path::PathBuf;
 use testkit::load::{Acknowledged, Load, expect_all};
 use testkit::{Cluster, Member, command};
 
+const IMPORTED: &str = "took over the data of an etcd member";
+
 /// Makes the member run Quorate from its next start on.
 fn switch_to_quorate(member: &mut Member) {
     member.program = testkit::our_program();
-}
-
-fn logged_import(member: &Member) -> bool {
-    member.output().contains("took over the data of an etcd member")
 }
 
 #[tokio::test]
@@ -69,7 +67,7 @@ async fn after_a_graceful_shutdown() {
         cluster.members[0].signal(Signal::TERM);
         cluster.members[0].ended().await;
     }
-    assert!(logged_import(&cluster.members[0]));
+    cluster.members[0].logged(IMPORTED).await;
     assert!(cluster.members[0].data.join("member/before-import/snap/db").is_file());
 }
 
@@ -105,7 +103,7 @@ async fn killed(title: &str, real: PathBuf) {
         // etcd 3.5 stores these outside its database.
         let member = client.member_list(MemberListRequest::default()).await.expect("a list").members.remove(0);
         assert_eq!((member.name, member.client_urls), ("m1".to_owned(), vec![cluster.members[0].client_url()]));
-        assert!(logged_import(&cluster.members[0]));
+        cluster.members[0].logged(IMPORTED).await;
     }
 }
 
@@ -141,9 +139,10 @@ async fn with_its_log_on_another_disk() {
         cluster.start_all();
         cluster.leader().await;
         expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
+        cluster.members[0].logged(IMPORTED).await;
         cluster.members[0].kill();
     }
-    assert_eq!(cluster.members[0].output().matches("took over the data of an etcd member").count(), 1);
+    assert_eq!(cluster.members[0].output().matches(IMPORTED).count(), 1);
     assert!(wal.join("log").is_dir());
 }
 
@@ -169,6 +168,6 @@ async fn one_of_three_while_the_others_run() {
             expect_all(&member.client(), &format!("leads-{leads}"), &acknowledged).await;
         }
         cluster.wait_until_consistent().await;
-        assert!(logged_import(&cluster.members[number]));
+        cluster.members[number].logged(IMPORTED).await;
     }
 }

@@ -44,6 +44,7 @@ async fn unfinished_handshakes_do_not_block_other_clients() {
     let mut after = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
     assert!(has(&mut after, "9000").await);
     put(&mut before, "the end").await;
+    cluster.members[0].logged("closing the oldest").await;
     let output = cluster.members[0].output();
     assert_eq!(output.matches("closing the oldest").count(), 1, "{output}");
 }

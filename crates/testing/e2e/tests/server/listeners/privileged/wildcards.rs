@@ -81,6 +81,7 @@ async fn another_url_or_program_may_have_the_port_in_ipv6() {
     cluster.leader().await;
     assert!(is_dual_stack(port).await);
     assert_eq!(http1::get(METRICS_PORT, "/metrics").await.status, 200);
+    cluster.members[0].logged("cannot listen on both IPv4 and IPv6").await;
     assert_eq!(cluster.members[0].output().matches("cannot listen on both IPv4 and IPv6").count(), 1);
 }
 
