@@ -93,9 +93,9 @@ async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
     cluster.members[0].kill();
     cluster.members[0].start();
     cluster.leader().await;
+    cluster.members[0].terminate().await;
     assert!(ignored(&cluster.members[0]).is_empty(), "the same flags again");
 
-    cluster.members[0].kill();
     let also = format!("{},m2=http://127.0.0.1:1", cluster.members[0].pair());
     cluster.members[0].flags(&["--initial-cluster-token", "another", "--initial-cluster", &also]);
     cluster.members[0].start();

@@ -23,7 +23,8 @@ async fn an_even_number_of_members_logs_a_warning() {
 
 #[tokio::test]
 async fn an_odd_number_logs_no_warning() {
-    let cluster = Cluster::start("odd", 1, &[]).await;
+    let mut cluster = Cluster::start("odd", 1, &[]).await;
+    cluster.members[0].terminate().await;
     assert!(!cluster.members[0].output().contains("even number of members"));
 }
 

@@ -65,7 +65,7 @@ async fn a_normal_start_or_restart_logs_no_warnings() {
 
 #[tokio::test]
 async fn a_refused_peer_is_logged_once_with_the_reason() {
-    let cluster = Cluster::start("quiet-refusals", 1, &NOT_SLOW).await;
+    let mut cluster = Cluster::start("quiet-refusals", 1, &NOT_SLOW).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
     let (ours, theirs) = (format!("{:x}", header.cluster_id), format!("{:x}", header.cluster_id ^ 1));
@@ -97,11 +97,13 @@ async fn a_refused_peer_is_logged_once_with_the_reason() {
         assert!(new[0]["remote-addr"].as_str().is_some_and(|address| address.starts_with("127.0.0.1:")), "{}", new[0]);
         assert!(new[0]["reason"].as_str().is_some_and(|message| message.contains(reason)), "{reason}: {}", new[0]);
     }
+    cluster.members[0].terminate().await;
+    assert_eq!(records(&cluster.members[0], "refused a member at the peer port").len(), cases.len());
 }
 
 #[tokio::test]
 async fn messages_for_another_member_are_logged_once_with_the_reason() {
-    let cluster = Cluster::start("quiet-messages", 2, &NOT_SLOW).await;
+    let mut cluster = Cluster::start("quiet-messages", 2, &NOT_SLOW).await;
     let member = &cluster.members[0];
     let header = member.status().await.and_then(|status| status.header).expect("the process is running");
     let to = header.member_id ^ 1;
@@ -109,9 +111,8 @@ async fn messages_for_another_member_are_logged_once_with_the_reason() {
     for _ in 0..20 {
         assert_eq!(post(member, header.cluster_id, &message).await, 403);
     }
-    let is_logged = || warnings(member).iter().any(|warning| warning["remote-peer-id"] == "57a2");
-    testkit::until("the refusal is logged", async || is_logged().then_some(())).await;
-    let mut output = warnings(member);
+    cluster.members[0].terminate().await;
+    let mut output = warnings(&cluster.members[0]);
     output.retain(|warning| warning["remote-peer-id"] == "57a2");
     assert_eq!(output.len(), 1, "{output:#?}");
     let reason = output[0]["reason"].as_str().expect("a reason");

@@ -83,7 +83,12 @@ impl Fixture {
 
     /// Kills a member, after saving its diagnostic pages for the search.
     pub async fn kill(&mut self, number: usize) {
-        let member = &mut self.cluster.members[number];
+        self.save_pages(number).await;
+        self.cluster.members[number].kill();
+    }
+
+    async fn save_pages(&mut self, number: usize) {
+        let member = &self.cluster.members[number];
         if member.program == testkit::our_program() {
             for page in PAGES {
                 let answer = http1::get(member.client_port, page).await;
@@ -91,7 +96,6 @@ impl Fixture {
                 self.audit.add_text(page, &answer.text());
             }
         }
-        member.kill();
     }
 
     /// Kills all members and starts them again.
@@ -172,7 +176,10 @@ impl Fixture {
     /// Stops the cluster. Returns the secrets in error messages, and in the logs and pages of Quorate members.
     pub async fn leaks(&mut self) -> Vec<Leak> {
         for number in self.running() {
-            self.kill(number).await;
+            self.save_pages(number).await;
+            let member = &mut self.cluster.members[number];
+            // SIGKILL would lose the lines that Quorate has not written yet.
+            if member.program == testkit::our_program() { member.terminate().await } else { member.kill() }
         }
         for member in self.cluster.members.iter().filter(|member| member.program == testkit::our_program()) {
             let log = member.output();
