@@ -11,10 +11,6 @@ async fn put(cluster: &Cluster, through: &[usize]) {
     testkit::until("a put succeeds", async || client.put(put.clone()).await.ok()).await;
 }
 
-async fn logged(member: &Member, text: &str) {
-    testkit::until(text, async || member.output().contains(text).then_some(())).await;
-}
-
 #[tokio::test]
 async fn members_restart_while_a_peer_runs_as_another_cluster() {
     const MISMATCH: &str = "request sent was ignored by remote peer due to cluster ID mismatch";
@@ -29,7 +25,7 @@ async fn members_restart_while_a_peer_runs_as_another_cluster() {
 
     for number in [0, 1] {
         cluster.members[number].start();
-        logged(&cluster.members[number], MISMATCH).await;
+        cluster.members[number].logged(MISMATCH).await;
     }
     for number in [0, 1] {
         put(&cluster, &[number]).await;
@@ -63,7 +59,7 @@ async fn members_restart_while_the_wiped_first_member_runs_alone() {
     let alone = cluster.members[0].status().await.expect("it is running");
 
     [1, 2].into_iter().for_each(|number| cluster.members[number].start());
-    logged(&cluster.members[0], "they serve separate data").await;
+    cluster.members[0].logged("they serve separate data").await;
     for number in [1, 2] {
         put(&cluster, &[number]).await;
     }
@@ -95,7 +91,7 @@ async fn a_running_quorum_outlasts_a_peer_that_forces_a_new_cluster() {
     cluster.members[2].flags(&["--force-new-cluster"]);
     cluster.members[2].start();
     for number in [0, 1] {
-        logged(&cluster.members[number], "but a quorum confirms that it was not").await;
+        cluster.members[number].logged("but a quorum confirms that it was not").await;
         put(&cluster, &[number]).await;
     }
     assert_eq!(chain_status(&cluster.members[2], header.member_id, header.cluster_id).await, 410);
@@ -135,6 +131,6 @@ async fn a_member_starts_despite_an_outdated_member_list_or_another_server() {
     let _other = respond(cluster.members[2].peer_port, "410 Gone", "").await;
     cluster.members[0].flags(&crate::SHORT);
     cluster.members[0].start();
-    logged(&cluster.members[0], "http status 410").await;
+    cluster.members[0].logged("http status 410").await;
     assert!(!cluster.members[0].output().contains("permanently removed"));
 }

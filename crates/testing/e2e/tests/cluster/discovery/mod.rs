@@ -6,7 +6,7 @@ mod with_etcd;
 
 use proto::etcdserverpb::{MemberListRequest, PutRequest};
 use std::path::PathBuf;
-use testkit::{Cluster, Member, until};
+use testkit::{Cluster, Member};
 
 /// Members without `--initial-cluster`.
 fn plan(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> Cluster {
@@ -63,8 +63,4 @@ async fn assert_refused(member: &mut Member, flags: &[&str], cause: &str) {
         std::fs::remove_dir(&member.data).expect("nothing else was written");
     }
     assert!(!member.data.exists(), "{cause}");
-}
-
-async fn await_log(member: &Member, text: &str) {
-    until(&format!("{} logs {text:?}", member.name), async || member.output().contains(text).then_some(())).await;
 }

@@ -1,6 +1,6 @@
 //! SRV records, served by dnsmasq in a network namespace.
 
-use super::{assert_formed, assert_refused, await_log, plan};
+use super::{assert_formed, assert_refused, plan};
 use std::path::{Path, PathBuf};
 use testkit::certificates::{authority, flags, sign};
 use testkit::dns::{DOMAIN, Dns, host, service};
@@ -167,8 +167,8 @@ async fn peer_certificates_name_the_domain_unless_there_is_a_ca_file() {
     assert_formed(&start_with_peer_tls(&hosts, true).0).await;
     assert_formed(&start_with_peer_tls(&[DOMAIN], false).0).await;
     let (cluster, _dns) = start_with_peer_tls(&hosts, false);
-    await_log(&cluster.members[0], "not for example.test").await;
-    await_log(&cluster.members[1], "not example.test").await;
+    cluster.members[0].logged("not for example.test").await;
+    cluster.members[1].logged("not example.test").await;
 }
 
 /// The exit code, stdout and stderr.

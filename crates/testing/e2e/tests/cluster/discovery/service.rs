@@ -1,6 +1,6 @@
 //! The discovery service.
 
-use super::{assert_formed, assert_refused, await_log, plan, put};
+use super::{assert_formed, assert_refused, plan, put};
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ async fn the_wait_outlasts_restarts_and_members_with_data_need_no_service() {
     let mut cluster = members_of(&service, vec![our_program(); 3]);
     for member in &mut cluster.members[..2] {
         member.start();
-        await_log(member, WAITING).await;
+        member.logged(WAITING).await;
     }
     cluster.members[0].signal(Signal::TERM);
     assert_eq!(cluster.members[0].ended().await.signal(), Some(Signal::TERM.as_raw()));
@@ -31,7 +31,7 @@ async fn the_wait_outlasts_restarts_and_members_with_data_need_no_service() {
     service.kill_all();
     cluster.members[2].flags(&["--discovery-request-timeout", "1s"]);
     cluster.start_all();
-    await_log(&cluster.members[2], "retry connecting to discovery service").await;
+    cluster.members[2].logged("retry connecting to discovery service").await;
     service.start_all();
     assert_formed(&cluster).await;
 
@@ -40,7 +40,7 @@ async fn the_wait_outlasts_restarts_and_members_with_data_need_no_service() {
     cluster.members[0].ended().await;
     cluster.start_all();
     assert_formed(&cluster).await;
-    await_log(&cluster.members[0], "discovery token is ignored since cluster already initialized").await;
+    cluster.members[0].logged("discovery token is ignored since cluster already initialized").await;
 }
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn errors_name_their_cause() {
     // If this member registered, the next two would not both fit.
     assert_refused(third, &["--listen-peer-urls", &service.members[0].peer_url()], "--listen-peer-urls").await;
     first.start();
-    await_log(first, WAITING).await;
+    first.logged(WAITING).await;
     assert_refused(second, &["--name", "m1"], "has the same name or URL").await;
     second.start();
     cluster.leader().await;

@@ -23,7 +23,7 @@ async fn superseded(title: &str, size: u16, count: usize) -> Cluster {
         reports(new, usize::from(size) - majority).await;
     }
     for survivor in &cluster.members[majority..] {
-        logged(survivor, APART).await;
+        survivor.logged(APART).await;
         assert_eq!((stored(survivor, "old").await, stored(survivor, "new").await), (30, 0));
     }
     cluster
@@ -97,8 +97,8 @@ async fn wiped_members_remember_that_they_have_run_until_all_are_wiped() {
     cluster.members[2].kill();
     cluster.members[..2].iter_mut().for_each(Member::start);
     for member in &cluster.members[..2] {
-        logged(member, "\"awaited\":\"m3\"").await;
-        logged(member, "ignored until all initial members have answered").await;
+        member.logged("\"awaited\":\"m3\"").await;
+        member.logged("ignored until all initial members have answered").await;
         assert!(member.data.join("member/first-start").exists());
     }
 
@@ -121,8 +121,8 @@ async fn a_strict_start_waits_for_a_paused_survivor() {
         member.start();
     }
     for member in &cluster.members[..2] {
-        logged(member, WAITING).await;
-        logged(member, "ignored until all initial members have answered").await;
+        member.logged(WAITING).await;
+        member.logged("ignored until all initial members have answered").await;
     }
     cluster.members[2].signal(rustix::process::Signal::CONT);
     for member in &mut cluster.members[..2] {
@@ -146,7 +146,7 @@ async fn a_strict_join_waits_for_all_voters_while_there_is_no_leader() {
 
     // For all that it knows, it has served with m2 before it lost its data, while m1 was cut off.
     cluster.members[2].start();
-    logged(&cluster.members[2], &awaited).await;
+    cluster.members[2].logged(&awaited).await;
     cluster.members[1].signal(rustix::process::Signal::CONT);
     write(&cluster.members[2], "joined", 1).await;
 }
@@ -167,12 +167,12 @@ async fn a_forgotten_machine_does_not_stop_a_cluster_that_began_anew() {
     cluster.leader().await;
 
     forgotten.start();
-    logged(&forgotten, APART).await;
+    forgotten.logged(APART).await;
     for member in &cluster.members {
         write(member, "new", 1).await;
         reports(member, 0).await;
     }
-    logged(&cluster.members[0], "they serve separate data").await;
+    cluster.members[0].logged("they serve separate data").await;
     assert_eq!((stored(&forgotten, "old").await, stored(&forgotten, "new").await), (3, 0));
 }
 
@@ -213,7 +213,7 @@ async fn an_imported_member_does_not_take_over_a_shorter_new_history() {
 
     damage::copy(&old, &cluster.members[2].data);
     cluster.members[1..].iter_mut().for_each(Member::start);
-    logged(&cluster.members[1], APART).await;
+    cluster.members[1].logged(APART).await;
     cluster.members[0].start();
     write(&cluster.members[0], "new", 2).await;
     assert_eq!((stored(&cluster.members[0], "old").await, stored(&cluster.members[0], "new").await), (0, 2));
@@ -239,7 +239,7 @@ async fn a_removal_in_a_former_history_does_not_count() {
     damage::copy(&old, &cluster.members[2].data);
     cluster.members[2].start();
     cluster.members[0].start();
-    logged(&cluster.members[0], APART).await;
+    cluster.members[0].logged(APART).await;
     cluster.members[1].start();
     write(&cluster.members[0], "new", 1).await;
 }

@@ -24,7 +24,7 @@ async fn a_rollback_forks(title: &str, size: u16) {
     cluster.start_all();
 
     for keeper in &cluster.members[away..] {
-        logged(keeper, "\"last-shared-revision\":6").await;
+        keeper.logged("\"last-shared-revision\":6").await;
         assert_eq!((stored(keeper, "lost").await, stored(keeper, "later").await), (10, 0));
         assert_eq!(http1::get(keeper.client_port, "/readyz").await.status, 503);
     }
@@ -74,7 +74,7 @@ async fn an_empty_member_does_not_follow_a_backup_that_has_only_users() {
     cluster.members[..2].iter().for_each(|member| restore(member, &pairs, TITLE, &backup));
     cluster.start_all();
     write(&cluster.members[0], "new", 1).await;
-    logged(&cluster.members[2], APART).await;
+    cluster.members[2].logged(APART).await;
     reports(&cluster.members[0], 1).await;
 }
 
@@ -96,7 +96,7 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
             std::fs::write(&member.log, "").unwrap();
             member.start();
             // The last one has no peer with the old data.
-            logged(member, if number < 2 { APART } else { "serving peer traffic" }).await;
+            member.logged(if number < 2 { APART } else { "serving peer traffic" }).await;
         }
         for member in &cluster.members {
             reports(member, 0).await;
@@ -121,7 +121,7 @@ async fn a_restore_of_an_empty_backup_is_not_undone() {
         restore(member, &pairs, TITLE, &backup);
         std::fs::write(&member.log, "").unwrap();
         member.start();
-        logged(member, if number < 2 { APART } else { "serving peer traffic" }).await;
+        member.logged(if number < 2 { APART } else { "serving peer traffic" }).await;
     }
     for member in &cluster.members {
         write(member, "new", 1).await;
@@ -139,10 +139,10 @@ async fn no_empty_cluster_begins_beside_a_restored_member() {
     restore(&cluster.members[0], &pairs, TITLE, &backup);
     std::fs::write(&cluster.members[0].log, "").unwrap();
     cluster.members[0].start();
-    logged(&cluster.members[0], "serving peer traffic").await;
+    cluster.members[0].logged("serving peer traffic").await;
     cluster.start_all();
     for member in &cluster.members[1..] {
-        logged(member, "holds a restored backup and this member is empty").await;
+        member.logged("holds a restored backup and this member is empty").await;
     }
     for member in &mut cluster.members[1..] {
         wipe(member);
@@ -193,8 +193,8 @@ async fn backups_with_one_revision_and_different_keys_form_no_cluster() {
     cluster.start_all();
     let first = &cluster.members[0];
     write(first, "new", 1).await;
-    logged(&cluster.members[2], APART).await;
-    logged(first, APART).await;
+    cluster.members[2].logged(APART).await;
+    first.logged(APART).await;
     assert_eq!((stored(first, "one").await, stored(first, "two").await), (3, 0));
     let doctor = command::run(command::new(ours("etcdctl")).args(["doctor", "--endpoints", &first.endpoint()]), b"");
     let findings = String::from_utf8_lossy(&doctor.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
@@ -388,7 +388,7 @@ mod with_etcd {
             std::fs::write(&member.log, "").unwrap();
             etcd[0].pause();
             member.start();
-            logged(member, "serving peer traffic").await;
+            member.logged("serving peer traffic").await;
             etcd[0].signal(rustix::process::Signal::CONT);
             member.ended().await;
             assert!(member.output().contains("still runs the old cluster"));

@@ -34,10 +34,6 @@ async fn stored(member: &Member, prefix: &'static str) -> usize {
     until("a range succeeds", async || member.client().range(range.clone()).await.ok()).await.kvs.len()
 }
 
-async fn logged(member: &Member, text: &str) {
-    until(text, async || member.output().contains(text).then_some(())).await;
-}
-
 /// Waits until the member reports this many peers with another history.
 async fn reports(member: &Member, count: usize) {
     let line = format!("\nquorate_peer_other_histories {count}\n");

@@ -1,6 +1,6 @@
 //! Files that cannot be read are repaired. Files that may be the last copy of a write are refused or kept.
 
-use super::support::{await_log, expect_refusal, expect_values, fill, flip};
+use super::support::{expect_refusal, expect_values, fill, flip};
 use crate::migration::restore;
 use crate::rejoin::{REJOIN, expect_voter};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
@@ -151,8 +151,8 @@ async fn auto_rejoin_does_not_undo_a_second_restore_of_the_same_backup() {
     std::fs::remove_dir_all(&cluster.members[2].data).unwrap();
     restore(&cluster, 2, &backup);
     cluster.members[2].start();
-    await_log(&cluster.members[2], "a member has another history").await;
-    await_log(&cluster.members[0], "history mismatch").await;
+    cluster.members[2].logged("a member has another history").await;
+    cluster.members[0].logged("history mismatch").await;
 
     // Damage does not let it rejoin either.
     let member = &mut cluster.members[2];
@@ -183,7 +183,7 @@ mod with_etcd {
             etcd.terminate().await;
         }
         cluster.start_all();
-        await_log(&cluster.members[2], "kept a copy of this member's data, because").await;
+        cluster.members[2].logged("kept a copy of this member's data, because").await;
         cluster.wait_until_consistent().await;
 
         let mut single = Cluster::plan("copies-etcd-restored", 1, &[]);

@@ -1,6 +1,6 @@
 //! A member whose write-ahead log no longer has the damaged value takes a snapshot from a peer.
 
-use super::support::{await_log, expect_refusal, expect_values, fill, flip, repairs};
+use super::support::{expect_refusal, expect_values, fill, flip, repairs};
 use crate::SHORT;
 use crate::rejoin::{REJOIN, expect_voter};
 use prost::Message;
@@ -43,7 +43,7 @@ async fn one_peer_suffices_while_the_other_hangs() {
     let (mut cluster, follower, others) = damaged("image-hang").await;
     cluster.members[others[0]].pause();
     cluster.members[follower].start();
-    await_log(&cluster.members[follower], "store-from-peer").await;
+    cluster.members[follower].logged("store-from-peer").await;
     cluster.members[others[0]].signal(Signal::CONT);
     expect_values(&mut cluster.members[follower]).await;
     fill(&cluster).await;
@@ -56,7 +56,7 @@ async fn the_wait_for_a_peer_ends_with_a_signal_a_refusal_or_its_start() {
     cluster.kill_all();
     let member = &mut cluster.members[follower];
     member.start();
-    await_log(member, "will retry").await;
+    member.logged("will retry").await;
     member.terminate().await;
     assert!(!member.output().contains("failed to start"));
 
@@ -66,7 +66,7 @@ async fn the_wait_for_a_peer_ends_with_a_signal_a_refusal_or_its_start() {
     std::fs::write(&member.log, "").unwrap();
     member.flags(&SHORT);
     member.start();
-    await_log(member, "will retry").await;
+    member.logged("will retry").await;
     cluster.members[others[0]].flags(&SHORT);
     cluster.members[others[0]].start();
     expect_values(&mut cluster.members[follower]).await;
@@ -126,7 +126,7 @@ async fn a_snapshot_that_is_changed_or_cut_in_transit_is_fetched_again() {
     member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{hidden}")]);
     member.start();
     // Until the proxy runs, the member is not at its listed URL.
-    await_log(member, "the requester does not answer at the peer URLs").await;
+    member.logged("the requester does not answer at the peer URLs").await;
     assert!(!cluster.members[others[0]].output().contains(SENDING));
     let member = &mut cluster.members[follower];
     tokio::spawn(faulty_proxy(TcpListener::bind(("127.0.0.1", member.peer_port)).await.unwrap(), hidden));
@@ -194,7 +194,7 @@ async fn a_verified_certificate_suffices_for_a_snapshot_but_not_for_a_rejoin() {
     member.kill();
     testkit::damage::wipe(&member.data);
     member.start();
-    await_log(member, "the requester does not answer at the peer URLs").await;
+    member.logged("the requester does not answer at the peer URLs").await;
     member.kill();
     member.flags(&[&format!("--listen-peer-urls=https://127.0.0.1:{}", member.peer_port)]);
     member.start();

@@ -67,10 +67,6 @@ pub async fn expect_refusal(member: &mut Member, texts: &[&str]) {
     assert_eq!(logs(member), before);
 }
 
-pub async fn await_log(member: &Member, text: &str) {
-    until(&format!("{} logs {text:?}", member.name), async || member.output().contains(text).then_some(())).await;
-}
-
 pub fn doctor(member: &Member) -> String {
     let arguments = ["--endpoints", &member.client_url(), "--command-timeout=40s", "doctor"];
     command::succeed(command::new(ours("etcdctl")).args(arguments), b"")

@@ -1,6 +1,6 @@
 //! Logs that have lost their end in a way that looks like a crash.
 
-use super::support::{await_log, doctor, expect_refusal, expect_values, fill};
+use super::support::{doctor, expect_refusal, expect_values, fill};
 use crate::SHORT;
 use crate::records::records;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
@@ -40,15 +40,15 @@ async fn has_last(member: &Member) -> bool {
 async fn a_damaged_last_entry_is_kept_although_the_intact_member_starts_late() {
     let mut cluster = crash_with_damage("tail-kept", &[]).await;
     cluster.members[1].start();
-    await_log(&cluster.members[1], "the write-ahead log may have lost its end").await;
+    cluster.members[1].logged("the write-ahead log may have lost its end").await;
     cluster.members[1].kill();
     (1..3).for_each(|number| cluster.members[number].start());
     // The two would have elected a leader before they complain that there is none.
-    await_log(&cluster.members[2], "no leader").await;
+    cluster.members[2].logged("no leader").await;
     cluster.members[0].start();
     assert!(has_last(&cluster.members[2]).await);
     let member = &cluster.members[1];
-    await_log(member, SETTLED).await;
+    member.logged(SETTLED).await;
     until("the marker is gone", async || (!member.data.join("member/tail-in-doubt").exists()).then_some(())).await;
     assert!(!doctor(member).contains("may have lost"));
 }
@@ -59,7 +59,7 @@ async fn a_member_reports_what_may_be_lost_when_it_stops_waiting() {
     (1..3).for_each(|number| cluster.members[number].start());
     assert!(!has_last(&cluster.members[2]).await);
     let member = &mut cluster.members[1];
-    await_log(member, "acknowledged writes may be lost").await;
+    member.logged("acknowledged writes may be lost").await;
     assert!(member.output().contains("\"after-index\":"));
     until("the loss is recorded", async || member.data.join("member/possible-loss").exists().then_some(())).await;
     for _ in 0..2 {
@@ -87,7 +87,7 @@ async fn a_power_failure_that_tears_every_log_delays_nothing() {
     cluster.start_all();
     cluster.leader().await;
     for member in &mut cluster.members {
-        await_log(member, SETTLED).await;
+        member.logged(SETTLED).await;
         expect_values(member).await;
     }
 }

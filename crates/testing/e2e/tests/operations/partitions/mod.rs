@@ -40,7 +40,7 @@ async fn stops_serving(member: &Member) {
 
 async fn logged(members: &[Member], text: &str) {
     for member in members {
-        until(&format!("{} logs {text:?}", member.name), async || member.output().contains(text).then_some(())).await;
+        member.logged(text).await;
     }
 }
 

@@ -34,10 +34,6 @@ async fn connections(port: u16, request: &str, count: usize) -> Vec<TcpStream> {
     all
 }
 
-async fn logged(member: &Member, text: &str) -> String {
-    until(text, async || member.output().lines().find(|line| line.contains(text)).map(str::to_owned)).await
-}
-
 #[tokio::test]
 async fn full_ports_leave_descriptors_for_the_logs_and_for_probes() {
     let mut cluster = Cluster::plan("full-ports", 1, &[]);
@@ -55,7 +51,7 @@ async fn full_ports_leave_descriptors_for_the_logs_and_for_probes() {
     let started = std::time::Instant::now();
     let clients = (connections(http, WEBSOCKET, 120).await, connections(member.client_port, VERSION, 60).await);
     let _strangers = (connections(member.peer_port, VERSION, 40).await, connections(metrics, VERSION, 20).await);
-    assert!(logged(member, "too many client connections").await.contains(r#""open-files-limit":200"#));
+    assert!(member.logged("too many client connections").await.contains(r#""open-files-limit":200"#));
     // Both logs begin a new segment.
     let request = PutRequest { key: "large".into(), value: vec![7; 1 << 20].into(), ..PutRequest::default() };
     for _ in 0..70 {
@@ -80,7 +76,7 @@ async fn unknown_peers_and_forwarded_requests_do_not_disconnect_members() {
 
     cluster.members[follower].kill();
     let unknown_peers = connections(cluster.members[leader].peer_port, VERSION, LIMIT).await;
-    logged(&cluster.members[leader], "too many peer connections").await;
+    cluster.members[leader].logged("too many peer connections").await;
     cluster.members[follower].start();
     let port = cluster.members[follower].client_port;
     let mut client = Client::new(until("the follower to listen", async || http1::connect(port).await.ok()).await).await;
@@ -121,7 +117,7 @@ async fn the_newest_clients_are_closed_when_the_member_needs_their_descriptors()
     prlimit(Pid::from_raw(member.pid() as i32), Resource::Nofile, lower).expect("a limit can be lowered");
     let mut newest = sockets.pop().expect("a connection");
     let _closed_or_reset = in_time("the end of the newest connection", newest.read_to_end(&mut Vec::new())).await;
-    logged(member, "too low for the member's files and its connections").await;
+    member.logged("too low for the member's files and its connections").await;
     assert!(has(&mut early, "first").await);
 }
 
@@ -132,13 +128,13 @@ async fn a_low_limit_is_reported_at_the_start() {
     limit(member, 100);
     member.start();
     assert_eq!(member.ended().await.code(), Some(1));
-    logged(member, "the limit of open files is 100, but a member needs at least 151").await;
+    member.logged("the limit of open files is 100, but a member needs at least 151").await;
     assert!(!member.data.exists());
 
     let mut cluster = Cluster::plan("too-few-files-for-quota", 1, &["--quota-backend-bytes=8000000000"]);
     limit(&mut cluster.members[0], 2 * LIMIT);
     cluster.start_all();
-    logged(&cluster.members[0], "too low for --quota-backend-bytes").await;
+    cluster.members[0].logged("too low for --quota-backend-bytes").await;
 }
 
 mod timed {
