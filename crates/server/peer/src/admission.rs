@@ -132,10 +132,10 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     }
     remote.set_lacks_auth(lacks_auth(headers));
     remote.set_version(header(headers, "x-server-version").and_then(Version::parse));
-    let (outbox, inbox) = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
+    let inbox = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
     remote.activate();
     tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %from.hex(), "established TCP streaming connection with remote peer");
-    let on_end = remote::on_stream_end(remote.clone(), transport.local.clone(), kind, outbox);
+    let on_end = remote::on_stream_end(remote.clone(), transport.local.clone(), kind);
     let sent_bytes = remote.counters.sent_bytes.clone();
     Ok(StreamBody::new(kind, inbox, transport.timeouts.heartbeat(), sent_bytes, on_end))
 }

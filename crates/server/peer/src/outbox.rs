@@ -87,11 +87,6 @@ impl Outbox {
     pub fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
-
-    /// Whether both are ends of the same queue.
-    pub fn is_same(&self, other: &Outbox) -> bool {
-        self.sender.same_channel(&other.sender)
-    }
 }
 
 impl Inbox {

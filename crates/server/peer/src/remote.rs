@@ -250,18 +250,20 @@ impl Remote {
 
     /// Creates the queue of a stream that the peer has just opened, replacing that of an earlier stream of this kind.
     /// `respects_bound_term` says whether the peer respects the term of [bound](is_bound) proposals.
-    pub fn attach(&self, kind: StreamKind, respects_bound_term: bool) -> (Outbox, Inbox) {
+    ///
+    /// Nothing else keeps the sending end, so the stream ends when it is detached. A learner never campaigns, and may learn
+    /// of its removal only when it dials again.
+    pub fn attach(&self, kind: StreamKind, respects_bound_term: bool) -> Inbox {
         let (mut outbox, inbox) = queue(STREAM_QUEUE_MAX);
         outbox.respects_bound_term = respects_bound_term;
-        *self.slot(kind).lock() = Some(outbox.clone());
-        (outbox, inbox)
+        *self.slot(kind).lock() = Some(outbox);
+        inbox
     }
 
     /// Removes the queue of a stream that has ended, unless a newer stream has replaced it.
-    pub fn detach(&self, kind: StreamKind, ended: &Outbox) {
+    pub fn detach(&self, kind: StreamKind) {
         let mut slot = self.slot(kind).lock();
-        if slot.as_ref().is_some_and(|current| current.is_same(ended)) {
-            *slot = None;
+        if slot.take_if(|current| current.is_closed()).is_some() {
             *self.detached_at.lock() = Instant::now();
         }
     }
@@ -412,10 +414,9 @@ pub(super) fn on_stream_end(
     remote: Arc<Remote>,
     local: Arc<dyn Local>,
     kind: StreamKind,
-    outbox: Outbox,
 ) -> Box<dyn FnOnce() + Send + Sync> {
     Box::new(move || {
-        remote.detach(kind, &outbox);
+        remote.detach(kind);
         let id = remote.id.hex();
         match remote.stopped.load(Ordering::Relaxed) {
             // This member is shutting down or has removed the peer.

@@ -83,7 +83,7 @@ async fn a_bound_proposal_is_sent_only_to_a_peer_that_respects_its_term() {
     assert_eq!(two.delivered().await, bound(1, 2, 2));
     // A stream that was dialled without the header, as etcd does.
     let remote = one.peers.transport.member(MemberId(2)).unwrap();
-    let (_outbox, mut inbox) = remote.attach(StreamKind::Message, false);
+    let mut inbox = remote.attach(StreamKind::Message, false);
     one.send(bound(1, 2, 3));
     one.expect(Event::Unreachable(2)).await;
     let unbound = Message { log_term: Term(0), ..bound(1, 2, 4) };
@@ -118,7 +118,7 @@ async fn a_full_queue_drops_and_reports() {
     one.set_peers(&[&two]);
     let remote = one.peers.transport.member(MemberId(2)).unwrap();
     // A stream whose queue is never drained.
-    let (_outbox, _inbox) = remote.attach(StreamKind::Message, false);
+    let _inbox = remote.attach(StreamKind::Message, false);
     let mut burst: Vec<Message> =
         (0..=crate::outbox::STREAM_QUEUE_MAX as u64).map(|index| message(MessageKind::AppResp, 1, 2, index)).collect();
     one.peers.send(burst.drain(..));
