@@ -34,7 +34,7 @@ pub use hindsight::hindsight;
 pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
 pub use refusals::{check_directory, remember_run};
-pub use rejoin::check_replaced;
+pub use rejoin::{check_replaced, until_listed_elsewhere};
 pub use repair::repair;
 pub use repair_log::audited;
 pub use restored::use_restore;

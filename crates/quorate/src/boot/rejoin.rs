@@ -30,9 +30,13 @@ use net::Dialer;
 use node::Handle;
 use requester::{Admitted, Requester};
 use std::collections::BTreeSet;
-use store::roster::{Member, Roster};
+use std::time::Duration;
+use store::roster::{Member, Roster, identity};
+use syntax::url;
 
 const EMPTY: &str = "this member has no data";
+/// How often a member that waits to begin a cluster asks its peers. Another cluster sends it nothing that it accepts.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// For an empty directory whose flags create a cluster with the member `me`. Returns `None` if it may do that.
 pub async fn instead_of_bootstrap(
@@ -172,6 +176,30 @@ pub async fn check_replaced(
         config.data_dir.display()
     );
     Err(StartError::Removed { member_id: member_id.0, message })
+}
+
+/// For a member that waits to begin a cluster. Resolves when one that has begun lists it, so that its next start joins.
+///
+/// After a change of the size, the flags derive a cluster that will never begin. A member that has started before it was
+/// added, or while its peers were down, would wait for that one forever.
+pub async fn until_listed_elsewhere(config: &Config, dialer: &Dialer, handle: &Handle) -> StartError {
+    let node::Settings { member_id, cluster_id, .. } = *handle.settings();
+    let (own_urls, token) = (url::to_strings(&config.initial_advertise_peer_urls), &config.initial_cluster_token);
+    let applies = config.auto_rejoin && member_id == identity::member_id(&own_urls, token, None);
+    let is_waiting = || applies && handle.peers().is_checking_first_start() && handle.status().leader_changes == 0;
+    while is_waiting() {
+        tokio::time::sleep(SURVEY_INTERVAL).await;
+        let mut survey = Survey::take(dialer, &known_urls(config, &Roster::default())).await;
+        survey.lists.retain(|(_, list)| list.members.iter().any(Member::has_run));
+        if let Some(original) = survey.original_cluster(dialer, cluster_id, &own_urls, token).await
+            && is_waiting()
+        {
+            let message =
+                format!("cluster {original:x} has begun already, and lists this member: start again to join it");
+            return StartError::Removed { member_id: member_id.0, message };
+        }
+    }
+    std::future::pending().await
 }
 
 /// The peer URLs in the flags and in `roster`. Either may be out of date.

@@ -228,6 +228,9 @@ async fn run_member(
             fail(replaced.map_or_else(Failure::FirstStart, |()| Failure::Removed)).await
         }
         error = earlier_run_detected(config, &mut has_run, is_first_start) => fail(Failure::FirstStart(error)).await,
+        error = boot::until_listed_elsewhere(config, &secure.dialer, &handle), if is_first_start => {
+            fail(Failure::FirstStart(error)).await
+        }
         () = failed(state) => Stop::Now,
         how = requested(request) => how,
     };

@@ -12,6 +12,7 @@
 use super::successor::{has_rejoined, is_successor};
 use crate::history::{Card, Relation};
 use crate::ids::MemberId;
+use store::lineage::FOUNDING_TERM;
 use store::roster::{Member, Roster};
 
 /// What the data directory contains.
@@ -103,7 +104,12 @@ pub fn objection(own: &[Card], peers: &[Card]) -> Option<Objection> {
     if own.first().is_some_and(|card| card.is_unused_restore || card.lineage.is_fresh_restore()) {
         return Some(Objection::Restored);
     }
-    // A bootstrap is apart from a restore, but has nothing to lose.
+    // A bootstrap is apart from a restore, and from a cluster that began with fewer members, but has nothing to lose. The
+    // parts from the write-ahead log have no revision, so only their term shows that.
+    let is_founding = |part: &Card| part.lineage.term <= FOUNDING_TERM && !part.lineage.is_restored();
+    if own.first()?.lineage.is_blank() && own.iter().all(is_founding) {
+        return None;
+    }
     let with_data = || own.iter().filter(|own| !own.lineage.is_blank());
     let peer = peers.iter().find(|peer| with_data().any(|own| matches!(own.relation(peer), Relation::Apart { .. })))?;
     let revision = own.iter().map(|card| card.lineage.revision).max()?;
