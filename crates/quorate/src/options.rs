@@ -32,6 +32,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         enable_console: config.enable_console,
         has_auto_compaction: config.retention.is_some(),
         initial_auth: config.initial_auth,
+        initial_root_password: config.auth.initial_root_password.clone(),
         is_generated: config.initial_auth && config.security.clients.issuer.is_some(),
         certificates: Default::default(),
         own_identity: Default::default(),
@@ -48,6 +49,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         max_learners: config.max_learners,
         auto_rejoin: config.auto_rejoin,
         auto_rejoin_interval: config.auto_rejoin_interval,
+        removal_delay: config.removal_delay,
         raft_timeouts: config.raft_timeouts,
         request_timeout: member::limits::request_timeout(config.election_timeout),
     }

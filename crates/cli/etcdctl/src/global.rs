@@ -385,7 +385,7 @@ fn environment(matches: &ArgMatches, shared: &[Flag]) -> Result<BTreeMap<&'stati
                 found.insert(flag.name, value.into_owned());
             }
             None if WATCH_VARIABLES.contains(&&*name) && !value.is_empty() => {}
-            None if variables::is_known(&name) => {}
+            None if variables::is_known(&name) || name == password::FILE_VARIABLE => {}
             _ => {
                 let message = "unrecognized environment variable";
                 let both = assignment(&name, &value);
@@ -401,5 +401,7 @@ fn credentials(values: &Values<'_>) -> Result<Option<Credentials>> {
     if !token.is_empty() {
         return Ok(Some(Credentials::Token(token)));
     }
-    password::credentials(&values.text(&USER), values.text(&PASSWORD), "Password: ")
+    let (user, given) = (values.text(&USER), values.text(&PASSWORD));
+    let would_prompt = !user.is_empty() && !user.contains(':') && given.is_empty();
+    password::credentials(&user, if would_prompt { password::from_file()? } else { given }, "Password: ")
 }

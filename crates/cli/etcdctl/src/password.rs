@@ -1,4 +1,4 @@
-//! Passwords from flags, from standard input and from a prompt.
+//! Passwords from flags, from a file, from standard input and from a prompt.
 //!
 //! Echo is disabled during input and must be restored after Ctrl-C. SIGINT would prevent that, so Ctrl-C is temporarily
 //! configured to end the line instead.
@@ -11,6 +11,8 @@ use cmdline::text::utf8;
 use cmdline::{misread, out};
 use quorate_client::Credentials;
 
+/// Names a file with the password of `--user`. Unlike a variable, a mounted Secret follows its changes.
+pub const FILE_VARIABLE: &str = "ETCDCTL_PASSWORD_FILE";
 /// The byte that Ctrl-C sends.
 const INTERRUPT: u8 = 3;
 /// etcdctl's exit code after Ctrl-C.
@@ -34,6 +36,18 @@ pub fn credentials(user: &str, password: String, prompt: &str) -> Result<Option<
     }
     let is_complete = !name.is_empty() && !password.is_empty();
     Ok(is_complete.then(|| Credentials::user(name, password)))
+}
+
+/// The password in the file that [`FILE_VARIABLE`] names, or else an empty one. As for `--initial-root-password-file`,
+/// a byte order mark and line ends are not part of it.
+pub fn from_file() -> Result<String> {
+    let Some(path) = std::env::var_os(FILE_VARIABLE).filter(|path| !path.is_empty()) else { return Ok(String::new()) };
+    let failure = |reason: String| Failure::arguments(format!("{FILE_VARIABLE}={}: {reason}", path.display()));
+    let content = std::fs::read_to_string(&path).map_err(|error| failure(error.to_string()))?;
+    match content.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
+        password if !password.is_empty() && !password.contains(char::is_control) => Ok(password.to_owned()),
+        _ => Err(failure("the file must have one line, with the password".to_owned())),
+    }
 }
 
 /// Warns about invisible characters in a password.

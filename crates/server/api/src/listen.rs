@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use grpc::Limits;
 use net::connections::{CLIENTS, METRICS};
 use net::inline_poll::InlineConnection;
-use net::{Accepted, Edge, Endpoint, accept, shutdown_signal};
+use net::{Accepted, Edge, Endpoint, accept};
 use node::Handle;
 use std::future::{Future, pending, poll_fn};
 use std::pin::pin;
@@ -43,6 +43,10 @@ pub fn serve(
         accept(endpoint, &CLIENTS, &edge, limits.handshake_timeout, stopped, move |accepted, mut slot, stopped| {
             let handle = handle.clone();
             async move {
+                // Nothing was answered yet, so the client takes its calls to another member.
+                if handle.is_closing() {
+                    return;
+                }
                 slot.id().confirm();
                 if accepted.is_http2 && protocols == Protocols::All {
                     let router = Arc::new(Router::new(handle.clone(), Client::of(&accepted, &handle), serve_non_grpc));
@@ -50,8 +54,8 @@ pub fn serve(
                     let client = stream.peer();
                     let serving = slow::serving(client, async move {
                         let limits = Limits { serves_http: stream.is_tls(), ..limits };
-                        let mut serving =
-                            pin!(grpc::serve_connection(stream, first, router, limits, shutdown_signal(stopped)));
+                        let stop = pages::closing(Listener::Client, &handle, stopped);
+                        let mut serving = pin!(grpc::serve_connection(stream, first, router, limits, stop));
                         // Requests that are read in one poll reach Core as one batch.
                         poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))).await;
                         Ok(())

@@ -22,5 +22,5 @@ mod tokens;
 pub use error::Error;
 pub use password_hash::PASSWORD_BYTES_MAX;
 pub use passwords::Passwords;
-pub use settings::{BCRYPT_COST_DEFAULT, BCRYPT_COSTS, Settings, TOKEN_TTL_DEFAULT, TokenKind};
+pub use settings::{BCRYPT_COST_DEFAULT, BCRYPT_COSTS, Secret, Settings, TOKEN_TTL_DEFAULT, TokenKind};
 pub use tokens::Tokens;

@@ -1,4 +1,4 @@
-//! The validated values of `--auth-token`, `--auth-token-ttl` and `--bcrypt-cost`.
+//! The validated values of `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost` and `--initial-root-password-file`.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -20,6 +20,18 @@ pub struct Settings {
     pub tokens: TokenKind,
     /// The cost of new password hashes, within [`BCRYPT_COSTS`].
     pub bcrypt_cost: u32,
+    /// The password with which the user root is created.
+    pub initial_root_password: Option<Secret>,
+}
+
+/// A text that `Debug` does not show.
+#[derive(Clone, PartialEq)]
+pub struct Secret(pub String);
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("Secret(..)")
+    }
 }
 
 /// A kind of token, with its options.
@@ -57,6 +69,10 @@ impl std::fmt::Display for TokenKind {
 
 impl Default for Settings {
     fn default() -> Settings {
-        Settings { tokens: TokenKind::Simple { ttl: TOKEN_TTL_DEFAULT }, bcrypt_cost: BCRYPT_COST_DEFAULT }
+        Settings {
+            tokens: TokenKind::Simple { ttl: TOKEN_TTL_DEFAULT },
+            bcrypt_cost: BCRYPT_COST_DEFAULT,
+            initial_root_password: None,
+        }
     }
 }

@@ -118,6 +118,8 @@ pub struct Config {
     pub auto_rejoin: bool,
     /// The minimum time between two such replacements.
     pub auto_rejoin_interval: Duration,
+    /// `--removal-delay`
+    pub removal_delay: Duration,
     /// Begin a new cluster only when all initial members have answered that they have never run.
     pub strict_first_start: bool,
     /// Without a quorum, answer all gRPC clients after a restart, and send none away when the leader is lost.

@@ -39,6 +39,8 @@ const INLINE_CALLS_MAX: usize = 4;
 /// otherwise: its pings are queued behind the upload, and the large windows are rarely updated.
 const SLOW_UPLOAD_BYTES: usize = 16 * 1024;
 const SLOW_UPLOAD_TIME: Duration = Duration::from_millis(500);
+/// How long the final frames of a connection may take.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Serves one connection until the client disconnects or violates the protocol, or until `stop` resolves and the calls
 /// in flight have finished or timed out.
@@ -94,7 +96,7 @@ pub async fn serve_connection<I, S>(
         while ready!(socket.poll_write(context, &mut shared.lock().http2))? {}
         socket.poll_shutdown(context)
     });
-    let _closed = timeout(limits.stop_timeout, closed).await;
+    let _closed = timeout(CLOSE_TIMEOUT, closed).await;
 }
 
 /// Returns when the client has not sent its preface in time, or stays silent after a ping. Any input counts as the

@@ -7,6 +7,7 @@ mod auth;
 mod error;
 mod history;
 mod lease;
+mod leaving;
 mod maintenance;
 mod members;
 mod outage;
@@ -84,6 +85,9 @@ pub struct Parts {
     pub stopping: Arc<AtomicBool>,
     /// See [`Handle::set_starting`].
     pub is_starting: AtomicBool,
+    pub departure: watch::Sender<Departure>,
+    /// Held by the request that removes this member.
+    pub departing: tokio::sync::Mutex<()>,
     pub port_opened: std::sync::OnceLock<tokio::time::Instant>,
     /// When the leader was lost, unless there is one again.
     pub leaderless_since: Mutex<Option<tokio::time::Instant>>,
@@ -108,6 +112,18 @@ pub struct Parts {
     pub is_confirmed: AtomicBool,
     /// See [`Handle::extension`].
     pub extensions: [OnceLock<Box<dyn Any + Send + Sync>>; EXTENSIONS_MAX],
+}
+
+/// How far this member has come in removing itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Departure {
+    /// It serves as usual.
+    #[default]
+    None,
+    /// It serves, but is not ready.
+    Announced,
+    /// It takes no new requests.
+    Closing,
 }
 
 /// A reference that does not keep the member's state alive. The peer transport uses it, because the handle owns the

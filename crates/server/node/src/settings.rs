@@ -48,6 +48,8 @@ pub struct Settings {
     pub client_cert_auth: bool,
     /// `--initial-auth`
     pub initial_auth: bool,
+    /// The content of `--initial-root-password-file`.
+    pub initial_root_password: Option<auth::Secret>,
     /// Whether the member has the configuration of `etcdutl cluster init`. A certificate then ends with its user.
     pub is_generated: bool,
     /// The certificates at its ports. Store adds the revocations of the replicated state.
@@ -78,6 +80,8 @@ pub struct Settings {
     pub auto_rejoin: bool,
     /// `--auto-rejoin-interval`
     pub auto_rejoin_interval: Duration,
+    /// `--removal-delay`
+    pub removal_delay: Duration,
     /// `--raft-read-timeout` and `--raft-write-timeout`
     pub raft_timeouts: (Duration, Duration),
     /// How long a proposal or a read round may take (etcd: 5 s + 2 elections).

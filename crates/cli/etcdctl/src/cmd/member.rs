@@ -5,8 +5,8 @@ pub mod lookup;
 mod peer_urls;
 mod promotion;
 pub mod replace;
-
-use std::time::Duration;
+pub mod resize;
+mod successors;
 
 use clap::ArgMatches;
 use cmdline::fail::{Failure, Result};
@@ -14,8 +14,7 @@ use cmdline::flag::Flag;
 use cmdline::format::Format;
 use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
-use proto::etcdserverpb::MemberListRequest;
-use proto::quoratepb::SurveyRequest;
+use proto::etcdserverpb::{Member, MemberListRequest};
 
 use self::lookup::ID_OR_NAME;
 use self::peer_urls::split;
@@ -27,9 +26,6 @@ use crate::print::Answer;
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s)");
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.");
 
-/// How long `member list` waits for the successors, after it has printed the members.
-const SUCCESSORS_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("member <subcommand>", "Membership related commands").subcommands(&[
     add::COMMAND,
@@ -40,6 +36,7 @@ pub const COMMAND: CommandSpec = CommandSpec::new("member <subcommand>", "Member
         ..CommandSpec::new("promote <memberID>", "Promotes a non-voting member in the cluster")
     },
     replace::COMMAND,
+    resize::COMMAND,
     CommandSpec {
         long: "\
 When --write-out is set to simple, this command prints a comma-separated list for each member.
@@ -55,7 +52,7 @@ pub async fn list(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let request = MemberListRequest { linearizable: !serializable };
     let response = session.timed().member_list(request).await?;
-    let listed: Vec<u64> = response.members.iter().map(|member| member.id).collect();
+    let listed = response.members.clone();
     session.style.show(&Answer::Members(response))?;
     if matches!(session.style.format, Format::Simple | Format::Table) {
         warn_of_successors(&session, &listed).await;
@@ -64,12 +61,9 @@ pub async fn list(matches: &ArgMatches) -> Result<()> {
 }
 
 /// Names the successors of lost members that are not added yet. They stay out of the standard output, from which scripts
-/// build the initial cluster of a new member. etcd does not know the call.
-async fn warn_of_successors(session: &Session, listed: &[u64]) {
-    let client = session.client.clone().with_timeout(Some(SUCCESSORS_TIMEOUT));
-    let Ok(survey) = client.survey(SurveyRequest { local: true, ..SurveyRequest::default() }).await else { return };
-    let successors = survey.members.into_iter().filter_map(|member| member.observation).flat_map(|it| it.successors);
-    for successor in successors.filter(|successor| !listed.contains(&successor.id)) {
+/// build the initial cluster of a new member.
+async fn warn_of_successors(session: &Session, listed: &[Member]) {
+    for successor in successors::unlisted(&session.client, listed).await {
         let (id, urls) = (syntax::hex(successor.id), successor.peer_urls.join(","));
         out::warning(&advice::text(&format!(
             "member {id} is still to be added at {urls}, in place of one that has lost its data; \

@@ -156,6 +156,7 @@ async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> 
         ["member", "remove"] => member::remove(matches).await,
         ["member", "update"] => member::update(matches).await,
         ["member", "promote"] => member::promote(matches).await,
+        ["member", "resize"] => member::resize::run(matches).await,
         ["member", "replace"] => member::replace::run(matches).await,
         ["endpoint", "health"] => endpoint::health(matches).await,
         ["endpoint", "status"] => endpoint::status(matches).await,

@@ -47,6 +47,7 @@ async fn reason(handle: &Handle, query: &str) -> Option<String> {
 /// A linearizable read, which fails if that of a client would.
 pub(super) async fn read(handle: &Handle) -> Result<(), Error> {
     match handle.outage() {
+        _ if handle.is_leaving() => Err(Error::Other("this member is being removed".to_owned())),
         None | Some(Unavailable::DiskFull) => handle.linearizable().await,
         Some(outage) => Err(outage.into()),
     }

@@ -2,6 +2,7 @@
 
 use crate::client::Client;
 use crate::http::{Listener, Site, Transport, console};
+use crate::limits::client_limits;
 use ::http::{Request, Response};
 use bytes::Bytes;
 use grpc::{Answer, Code, HttpBody, Inbound, Limits, Metadata, Method, Outbound, Service, Status};
@@ -44,9 +45,10 @@ pub(super) async fn serve(
     // As with Go's server, HTTP/2 needs TLS.
     let is_http2 = is_http2 && stream.is_tls();
     let stream = Prefixed { first, stream, slot };
-    let limits = Limits { serves_http: true, streams_max: HTTP2_STREAMS_MAX, ..Limits::default() };
+    let (stop, stop_timeout) = (closing(listener, &handle, stopped), client_limits(handle.settings()).stop_timeout);
+    let limits = Limits { serves_http: true, stop_timeout, streams_max: HTTP2_STREAMS_MAX, ..Limits::default() };
     if is_http2 {
-        return Box::pin(grpc::serve_connection(stream, Bytes::new(), site, limits, shutdown_signal(stopped))).await;
+        return Box::pin(grpc::serve_connection(stream, Bytes::new(), site, limits, stop)).await;
     }
     let half_close = HalfClose::default();
     let answer = service_fn(|request: Request<Incoming>| {
@@ -69,10 +71,18 @@ pub(super) async fn serve(
     // Disconnects and protocol errors are not logged. At shutdown, requests in flight are still answered.
     tokio::select! {
         _ended = half_close.run(connection.as_mut(), |connection| connection.graceful_shutdown()) => {}
-        () = shutdown_signal(stopped) => {
+        () = stop => {
             connection.as_mut().graceful_shutdown();
             let _ended = tokio::time::timeout(limits.stop_timeout, connection).await;
         }
+    }
+}
+
+/// Resolves when a connection of this listener must take no further requests.
+pub(super) async fn closing(listener: Listener, handle: &Handle, stopped: watch::Receiver<bool>) {
+    tokio::select! {
+        () = shutdown_signal(stopped) => {}
+        () = handle.until_closing(), if listener == Listener::Client => {}
     }
 }
 

@@ -328,7 +328,8 @@ pub const FLAGS: &[Flag] = &[
     works(Security, "host-whitelist", List, "*", "Acceptable hostnames from HTTP client requests, if server is not secure (empty or * means allow all)."),
 
     works(Auth, "auth-token", Text, "simple", "Specify a v3 authentication token type and its options ('simple' or 'jwt')."),
-    works(Auth, "initial-auth", Bool, "false", "In a cluster that has never had users, create the user root without a password and enable authentication. Needs --client-cert-auth."),
+    works(Auth, "initial-auth", Bool, "false", "If authentication was never enabled, create the user root without a password and enable authentication. Needs --client-cert-auth."),
+    works(Auth, "initial-root-password-file", Text, "", "Like --initial-auth, but root gets the password in this file, and no certificates are needed. An existing user root must have that password."),
     works(Auth, "bcrypt-cost", Uint, "10", "Specify the cost / strength of the bcrypt algorithm for hashing auth passwords. Valid values are between 4 and 31."),
     works(Auth, "auth-token-ttl", Uint, "300", "Time (in seconds) of the auth-token-ttl."),
 
@@ -384,6 +385,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "strict-first-start", Bool, "false", "Begin a new cluster only when all initial members have answered that they have never run. Otherwise a majority is enough. A member that joins waits for all voters, unless one has known a leader since its start."),
     works(Features, "serve-grpc-without-quorum", Bool, "false", "Keep gRPC clients while this member has no quorum: answer all of them after a restart, and send none away when the leader is lost. Clients that have other endpoints may then fail or read old data."),
     works(Features, "torn-tail-timeout", Duration, "30s", "How long a member whose last write was torn by a crash waits for its peers to show that no acknowledged write is lost."),
+    works(Features, "removal-delay", Duration, "0s", "When this member is asked to remove itself, it first serves for this long while /readyz fails, so that load balancers drop it. The request needs a longer timeout."),
     works(Features, "archive-location", Text, "", "Back up continuously to this directory or bucket (s3://, gs:// or az://). One member at a time runs 'etcdctl archive run'; give all the same value."),
     works(Features, "archive-args", List, "", "Comma-separated list of further arguments of 'etcdctl archive run', such as --retain=30d."),
     works(Features, "begin-anew", Bool, "false", "Begin empty, or with the data of an earlier restore, although --archive-location has data of this cluster. Only a member with --issuer-file, as after 'etcdutl cluster init', checks that."),

@@ -471,7 +471,7 @@ fn sample(flag: &Flag) -> &'static str {
         ("cipher-suites", _) => "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         ("auto-compaction-retention", _) => "7",
         ("initial-cluster", _) => "m1=http://localhost:2380",
-        ("auth-token" | "logger" | "log-rotation-config-json", _) => flag.default,
+        ("auth-token" | "initial-root-password-file" | "logger" | "log-rotation-config-json", _) => flag.default,
         (_, Kind::Text) => "x",
         (_, Kind::Bool) if flag.default == "true" => "false",
         (_, Kind::Bool) => "true",

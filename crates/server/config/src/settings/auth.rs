@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::flags::{Read, Values};
 use auth::jwt::{Algorithm, KeyError, KeyFile, Keys};
-use auth::{BCRYPT_COST_DEFAULT, BCRYPT_COSTS, Settings, TOKEN_TTL_DEFAULT, TokenKind};
+use auth::{BCRYPT_COST_DEFAULT, BCRYPT_COSTS, PASSWORD_BYTES_MAX, Secret, Settings, TOKEN_TTL_DEFAULT, TokenKind};
 use syntax::go;
 use telemetry::logging::{Level, Record};
 
@@ -15,7 +15,23 @@ pub(super) fn settings(values: &Values, read: Read<'_>, records: &mut Vec<Record
     let text = values.text("auth-token");
     let tokens = token_kind(&text, values.uint("auth-token-ttl"), read, records)
         .map_err(|reason| format!("--auth-token {text:?}: {reason}"))?;
-    Ok(Settings { tokens, bcrypt_cost: bcrypt_cost(values.uint("bcrypt-cost"), records) })
+    let path = values.text("initial-root-password-file");
+    let initial_root_password = (!path.is_empty()).then(|| password(&read(&path)?)).transpose();
+    let initial_root_password =
+        initial_root_password.map_err(|reason| format!("--initial-root-password-file {path:?}: {reason}"))?;
+    Ok(Settings { tokens, bcrypt_cost: bcrypt_cost(values.uint("bcrypt-cost"), records), initial_root_password })
+}
+
+/// Editors add a byte order mark and line ends, which nobody would type at a login.
+fn password(content: &[u8]) -> Result<Secret, String> {
+    let text =
+        str::from_utf8(content).unwrap_or_default().trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    if !(1..=PASSWORD_BYTES_MAX).contains(&text.len()) || text.contains(char::is_control) {
+        return Err(format!(
+            "the file must have one line in UTF-8, with a password of 1 to {PASSWORD_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(Secret(text.to_owned()))
 }
 
 /// Parses `TYPE[,NAME=VALUE]...`.
@@ -117,6 +133,20 @@ mod tests {
 
     fn tokens(flag: &str) -> TokenKind {
         run(flag, &[]).unwrap().0.tokens
+    }
+
+    #[test]
+    fn the_password_of_root_is_one_line_and_is_never_shown() {
+        for content in ["pä ß", "pä ß\n", "\u{feff}pä ß\r\n\r\n"] {
+            let secret = password(content.as_bytes()).unwrap();
+            assert_eq!((secret.0.as_str(), format!("{secret:?}").as_str()), ("pä ß", "Secret(..)"));
+        }
+        for content in [&b"\n"[..], b"a\nb", b"a\0b\0", b"p\xe4", &[b'x'; 73]] {
+            assert!(password(content).is_err(), "{content:?}");
+        }
+        for (file, reason) in [("empty", "one line in UTF-8"), ("missing", "there is no such file")] {
+            assert!(run(&format!("--initial-root-password-file={file}"), &[]).unwrap_err().contains(reason));
+        }
     }
 
     #[test]

@@ -135,7 +135,8 @@ impl Security {
             return Err("--self-signed-cert-validity must be >0 (set to 0)".to_owned());
         }
         security.check_issuers()?;
-        if values.boolean("initial-auth") && (!security.clients.needs_certificate || security.clients.generates()) {
+        let lacks_password = values.boolean("initial-auth") && values.text("initial-root-password-file").is_empty();
+        if lacks_password && (!security.clients.needs_certificate || security.clients.generates()) {
             return Err("--initial-auth needs --client-cert-auth without --auto-tls, because the user root gets no \
                         password"
                 .to_owned());

@@ -65,6 +65,11 @@ impl Handle {
     /// If there is no such member, or the quorum would be at risk (`--strict-reconfig-check`).
     pub async fn remove_member(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
         self.check_removal(id)?;
+        let leaving = self.send_clients_away(id).await;
+        if leaving.is_some() {
+            // A peer may have failed meanwhile.
+            self.check_removal(id)?;
+        }
         let is_cancelled = || self.view().roster().is_cancelled(id);
         let was_cancelled = is_cancelled();
         match self.change_members(Kind::ConfChangeRemoveNode, id, Vec::new()).await {

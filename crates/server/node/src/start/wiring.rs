@@ -283,6 +283,8 @@ impl Wiring {
             fatal: self.fatal.clone(),
             store: queues.store.clone(),
             stopping: self.stopping.clone(),
+            departure: Default::default(),
+            departing: Default::default(),
             is_starting: AtomicBool::default(),
             port_opened: Default::default(),
             leaderless_since: Default::default(),

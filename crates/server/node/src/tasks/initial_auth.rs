@@ -4,6 +4,8 @@
 //! continues them.
 
 use crate::handle::{Error, Handle};
+use auth::Secret;
+use fair::Flow;
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, InternalRaftRequest,
@@ -12,12 +14,14 @@ use std::time::Duration;
 use store::auth::{Caller, ROOT};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const OTHER_PASSWORD: &str = "the user root exists without the password in --initial-root-password-file: start with its \
+                              password in that file, or delete the user through a member without the flag";
 
 /// Returns when authentication is enabled, or an operator has disabled it in this cluster. The member must have caught up.
 pub async fn enable_initial_auth(handle: &Handle) {
     while let Some(step) = next_step(handle) {
-        match handle.propose(InternalRaftRequest { header: Some(Caller::root().header()), ..step.clone() }).await {
-            Ok(_) => {}
+        match propose(handle, step.clone()).await {
+            Ok(()) => {}
             Err(_) if handle.is_stopping() => return std::future::pending().await,
             // Another member was first.
             Err(Error::Refused(_)) if next_step(handle) != Some(step) => {}
@@ -32,6 +36,24 @@ pub async fn enable_initial_auth(handle: &Handle) {
             "authentication has been disabled, so every client may do everything; run `etcdctl auth enable`"
         );
     }
+}
+
+/// Adds the password only here, because each hash has another salt, and steps are compared.
+async fn propose(handle: &Handle, mut step: InternalRaftRequest) -> Result<(), Error> {
+    if let Some(Secret(password)) = handle.settings().initial_root_password.clone() {
+        let (passwords, flow) = (handle.passwords(), Flow::default());
+        if let Some(user) = &mut step.auth_user_add {
+            user.hashed_password = passwords.hash(&flow, password).await?;
+            user.options = Some(UserAddOptions { no_password: false });
+        } else if step.auth_enable.is_some() {
+            // The operator would be locked out.
+            let hash = handle.with_auth(|auth| auth.user(ROOT).map(|root| root.password.clone()));
+            if !passwords.verify(&flow, ROOT, password, hash).await? {
+                return Err(Error::Other(OTHER_PASSWORD.to_owned()));
+            }
+        }
+    }
+    handle.propose(InternalRaftRequest { header: Some(Caller::root().header()), ..step }).await.map(drop)
 }
 
 /// Whether authentication has yet to be enabled. If it is disabled before any member is published, that is the state of

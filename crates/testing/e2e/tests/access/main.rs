@@ -3,3 +3,4 @@
 mod audit;
 mod auth;
 mod permissions;
+mod root_password;

@@ -37,6 +37,7 @@ mod replaced_files;
 mod replay;
 mod requests;
 mod require_leader;
+mod resize;
 mod restarts;
 mod rollback;
 mod sizes;

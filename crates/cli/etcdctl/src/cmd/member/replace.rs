@@ -7,8 +7,8 @@ mod errors;
 mod link;
 pub mod liveness;
 mod marker;
-mod plan;
-mod waiting;
+pub mod plan;
+pub mod waiting;
 
 use std::time::Duration;
 
@@ -56,9 +56,10 @@ The command can be interrupted at any point. Run it again within 30 days: it res
 };
 
 /// The polling interval. The cluster sends no notification when a member starts or catches up.
-const PAUSE: Duration = Duration::from_secs(1);
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
 /// How many promotions in a row may miss the leader. An election causes that too.
 const MISSES_MAX: u32 = 5;
+pub(super) const TOO_MANY_LEARNERS: &str = "etcdserver: too many learner members in cluster";
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
@@ -307,10 +308,9 @@ impl Replacement {
     }
 
     async fn add(&mut self, members: &[Member]) -> std::result::Result<(), StepError> {
-        const TOO_MANY: &str = "etcdserver: too many learner members in cluster";
         let learner = members.iter().find(|member| member.is_learner);
         let response = match (self.client.member_add_as_learner(self.urls.clone()).await, learner) {
-            (Err(error), Some(learner)) if error.has_message(TOO_MANY) => {
+            (Err(error), Some(learner)) if error.has_message(TOO_MANY_LEARNERS) => {
                 return Err(Failure::new(Exit::Error, learner_limit(learner)).into());
             }
             (response, _) => response?,
@@ -449,7 +449,7 @@ impl Replacement {
 }
 
 /// Why a step failed.
-enum StepError {
+pub(super) enum StepError {
     /// A temporary condition; the step is retried.
     Waiting(Waiting),
     /// A permanent error.

@@ -133,7 +133,7 @@ pub fn describe(member: &Member) -> String {
 }
 
 /// Whether the member has exactly these URLs.
-fn is_at(member: &Member, urls: &[String]) -> bool {
+pub fn is_at(member: &Member, urls: &[String]) -> bool {
     normalize_all(&member.peer_urls) == normalize_all(urls)
 }
 

@@ -1,4 +1,4 @@
-//! Reports why a replacement is waiting.
+//! Reports why a change of the members is waiting.
 
 use std::fmt;
 use std::mem::discriminant;
@@ -38,6 +38,8 @@ pub enum Waiting {
     Unreachable(String, u64),
     /// Too many voters were added and have not started.
     TooFewVoters,
+    /// The cluster has as many learners as it allows.
+    Learners,
     /// Too few voters are connected.
     Unhealthy,
     /// A request failed with this temporary error.
@@ -89,7 +91,8 @@ impl Waiting {
     pub fn of(error: &Error) -> Option<Waiting> {
         const TOO_FEW: &str = "etcdserver: re-configuration failed due to not enough started members";
         // Another command has changed the members since they were listed.
-        const OUTDATED: [&str; 3] = [
+        const OUTDATED: [&str; 4] = [
+            "etcdserver: member ID already exist",
             "etcdserver: member not found",
             "etcdserver: can only promote a learner member",
             "etcdserver: Peer URLs already exists",
@@ -128,6 +131,7 @@ impl fmt::Display for Waiting {
                 "the new member does not answer: {why}; if it runs, and only this machine cannot reach it, use `etcdctl member \
                  remove {old:x}`"
             ),
+            Waiting::Learners => out.write_str("--max-learners is reached until a learner has started and is promoted"),
             Waiting::TooFewVoters => out.write_str("too few voters have started"),
             Waiting::Unhealthy => out.write_str("too few voters have been connected to each other for 5 seconds"),
             Waiting::Cluster(why, _) => write!(out, "the cluster cannot do it now: {why}"),

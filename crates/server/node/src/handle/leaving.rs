@@ -1,0 +1,58 @@
+//! Sends clients away before this member proposes its own removal.
+//!
+//! A removed member receives no more entries. It cannot tell a client whether a write in flight was committed, so the
+//! client cannot repeat that write. The member therefore fails its probes until load balancers have dropped it. Then it
+//! ends its connections gracefully, and closes new ones.
+
+use super::{Departure, Handle};
+use member::ids::MemberId;
+use std::time::Duration;
+use tokio::sync::MutexGuard;
+
+/// The time for clients to see the GOAWAY, and to finish their calls. Connections with watches stay open, so their end
+/// cannot be awaited.
+const GRACE: Duration = Duration::from_millis(500);
+
+/// Keeps clients away. If the removal fails or is cancelled, they may return.
+pub(super) struct Leaving<'a> {
+    handle: &'a Handle,
+    _turn: MutexGuard<'a, ()>,
+}
+
+impl Drop for Leaving<'_> {
+    fn drop(&mut self) {
+        if !self.handle.view().roster().is_removed(self.handle.settings().member_id) {
+            self.handle.0.departure.send_replace(Departure::None);
+        }
+    }
+}
+
+impl Handle {
+    /// Does nothing unless `removed` is this member, and its removal can be committed.
+    pub(super) async fn send_clients_away(&self, removed: MemberId) -> Option<Leaving<'_>> {
+        if removed != self.settings().member_id || !self.has_leader() || self.view().voters().len() == 1 {
+            return None;
+        }
+        let leaving = Leaving { handle: self, _turn: self.0.departing.lock().await };
+        for (departure, time) in [(Departure::Announced, self.settings().removal_delay), (Departure::Closing, GRACE)] {
+            self.0.departure.send_replace(departure);
+            tokio::time::sleep(time).await;
+        }
+        Some(leaving)
+    }
+
+    /// Whether this member is about to remove itself.
+    pub fn is_leaving(&self) -> bool {
+        *self.0.departure.borrow() != Departure::None
+    }
+
+    /// Whether this member is leaving, and takes no new connections.
+    pub fn is_closing(&self) -> bool {
+        *self.0.departure.borrow() == Departure::Closing
+    }
+
+    /// Waits until [`Handle::is_closing`] is true.
+    pub async fn until_closing(&self) {
+        drop(self.0.departure.subscribe().wait_for(|departure| *departure == Departure::Closing).await);
+    }
+}

@@ -1,0 +1,51 @@
+//! `--initial-root-password-file` and `ETCDCTL_PASSWORD_FILE`
+
+use testkit::{Cluster, ELECTIONS, Member, command, ours};
+
+fn put(member: &Member, user: &str) -> String {
+    let mut etcdctl = command::new(ours("etcdctl"));
+    etcdctl.args(["--endpoints", &member.endpoint(), "--dial-timeout=40s", "--command-timeout=40s"]);
+    etcdctl.env("ETCDCTL_PASSWORD_FILE", member.log.with_file_name("password"));
+    let output = command::run(etcdctl.arg(format!("--user={user}")).args(["put", "key", "value"]), b"");
+    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+}
+
+#[tokio::test]
+async fn no_request_precedes_authentication_and_only_the_first_password_counts() {
+    let mut cluster = Cluster::plan("root-password", 3, &ELECTIONS);
+    let file = cluster.directory.join("password");
+    for member in &mut cluster.members {
+        member.flags(&["--bcrypt-cost=4", "--initial-root-password-file", file.to_str().unwrap()]);
+    }
+    for content in ["first secret\n", "second secret\n"] {
+        std::fs::write(&file, content).unwrap();
+        cluster.start_all();
+        for member in &cluster.members {
+            assert!(put(member, "").contains("user name is empty"));
+            assert!(put(member, "root:second secret").contains("authentication failed"));
+            assert!(put(member, "root:first secret").starts_with("OK\n"));
+            assert_eq!(put(member, "root").starts_with("OK\n"), content.starts_with("first"));
+        }
+        for member in &mut cluster.members {
+            member.terminate().await;
+            assert!(!member.output().contains(content.trim()));
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_existing_root_without_that_password_is_not_locked_out() {
+    let mut cluster = Cluster::start("root-exists", 1, &["--bcrypt-cost=4"]).await;
+    let (file, member) = (cluster.directory.join("password"), &mut cluster.members[0]);
+    let add = ["--endpoints", &member.endpoint(), "--command-timeout=40s", "user", "add", "root", "--no-password"];
+    command::succeed(command::new(ours("etcdctl")).args(add), b"");
+    member.terminate().await;
+    std::fs::write(&file, "secret").unwrap();
+    member.flags(&[&format!("--initial-root-password-file={}", file.display())]);
+    member.start();
+    member.logged("the user root exists without the password").await;
+    member.terminate().await;
+    member.arguments.pop();
+    member.start();
+    assert!(put(member, "").starts_with("OK\n"));
+}

@@ -1,0 +1,154 @@
+//! `etcdctl member resize` fails no write, and no change of the size begins a second cluster.
+
+use proto::etcdserverpb::{MemberListRequest, PutRequest};
+use std::ops::Range;
+use testkit::load::{Acknowledged, expect_all};
+use testkit::{Cluster, Member, TIMEOUT, command, http1, ours, until};
+use tokio::sync::watch;
+
+/// Those of the Helm chart.
+const FLAGS: [&str; 4] = ["--auto-rejoin", "--strict-first-start", "--auto-promote-learners", "--max-learners=6"];
+
+fn list(cluster: &Cluster, size: usize) -> String {
+    cluster.members[..size].iter().map(Member::pair).collect::<Vec<_>>().join(",")
+}
+
+/// Starts these members, as the last ones of a cluster.
+fn start(cluster: &mut Cluster, numbers: Range<usize>) {
+    let list = list(cluster, numbers.end);
+    for member in &mut cluster.members[numbers] {
+        member.flags(&["--initial-cluster", &list]);
+        member.start();
+    }
+}
+
+/// Returns the output if the command succeeds, or else its error.
+async fn resize(cluster: &Cluster, arguments: &[&str]) -> Result<String, String> {
+    let mut etcdctl = command::new(ours("etcdctl"));
+    etcdctl.args(["--endpoints", &cluster.members[0].endpoint(), "member", "resize"]).args(arguments);
+    let output = tokio::task::spawn_blocking(move || command::run(&mut etcdctl, b"")).await.expect("it ends");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+/// Waits until the first `size` members serve, as the only ones.
+async fn await_size(cluster: &Cluster, size: usize) {
+    for member in &cluster.members[..size] {
+        until(&format!("{} is one of {size} voters", member.name), async || {
+            let listed = member.client().member_list(MemberListRequest { linearizable: true }).await.ok()?.members;
+            (listed.len() == size && listed.iter().all(|it| !it.is_learner)).then_some(())
+        })
+        .await;
+    }
+}
+
+/// Writes through all members until `stop` is true. Each write must succeed.
+async fn write(client: client::Client, title: String, stop: watch::Receiver<bool>) -> Acknowledged {
+    let (client, mut acknowledged) = (client.with_timeout(Some(TIMEOUT)), Acknowledged::new());
+    while !*stop.borrow() {
+        let key = format!("{title}/{}", acknowledged.len());
+        let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };
+        acknowledged.insert(key, client.put(put).await.expect("no write fails").header.expect("a header").revision);
+    }
+    acknowledged
+}
+
+#[tokio::test]
+async fn a_cluster_grows_and_shrinks_under_load_and_grows_again_over_old_data() {
+    let mut cluster = Cluster::plan("resize", 3, &FLAGS);
+    start(&mut cluster, 0..1);
+    await_size(&cluster, 1).await;
+    let (one, three) = (list(&cluster, 1), list(&cluster, 3));
+    for title in ["empty", "kept"] {
+        for added in [2, 0] {
+            assert_eq!(resize(&cluster, &[&three]).await.unwrap().matches("Added").count(), added);
+        }
+        start(&mut cluster, 1..3);
+        await_size(&cluster, 3).await;
+        cluster.make_leader(2).await;
+        let stop = watch::Sender::new(false);
+        let writers =
+            [0, 1, 2].map(|it| tokio::spawn(write(cluster.client(), format!("{title}/{it}"), stop.subscribe())));
+        assert!(resize(&cluster, &[&one]).await.unwrap().contains("Done. Voters: 1, learners: 0."));
+        for member in &mut cluster.members[1..] {
+            assert!(member.ended().await.success());
+        }
+        stop.send_replace(true);
+        for writer in writers {
+            expect_all(&cluster.members[0].client(), title, &writer.await.unwrap()).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_majority_of_new_members_waits_until_it_is_added() {
+    let mut cluster = Cluster::plan("resize-early", 3, &[&FLAGS[..], &["--max-learners=1"]].concat());
+    start(&mut cluster, 0..1);
+    await_size(&cluster, 1).await;
+    cluster.client().put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.unwrap();
+    start(&mut cluster, 1..3);
+    for member in &cluster.members[1..] {
+        member.logged("\"awaited\":\"m1\"").await;
+    }
+    assert!(resize(&cluster, &[&list(&cluster, 3)]).await.unwrap().contains("Waiting: --max-learners"));
+    await_size(&cluster, 3).await;
+    cluster.wait_until_consistent().await;
+    assert_eq!(cluster.members[2].status().await.unwrap().header.unwrap().revision, 2);
+}
+
+#[tokio::test]
+async fn a_member_that_is_down_may_leave_but_not_stay() {
+    let mut cluster = Cluster::start("resize-down", 3, &FLAGS).await;
+    cluster.make_leader(0).await;
+    cluster.members[1].kill();
+    let refusal = resize(&cluster, &[&list(&cluster, 2)]).await.unwrap_err();
+    assert!(refusal.contains("(m2) is healthy") && !refusal.contains("Removed"), "{refusal}");
+    resize(&cluster, &[&list(&cluster, 1)]).await.unwrap();
+    await_size(&cluster, 1).await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_is_down_stops_only_a_deployment_that_drops_members() {
+    let cluster = Cluster::plan("resize-previous", 5, &[]);
+    let file = cluster.directory.join("previous");
+    let previous = format!("--previous={}", file.display());
+    let deploy = async |list: String| resize(&cluster, &[&list, &previous, "--command-timeout=100ms"]).await;
+    assert!(deploy(list(&cluster, 1)).await.unwrap().contains("does not exist"));
+    std::fs::write(&file, list(&cluster, 3)).unwrap();
+    for size in [3, 5] {
+        assert!(deploy(list(&cluster, size)).await.unwrap().contains("deploy again"));
+    }
+    assert!(deploy(list(&cluster, 1)).await.unwrap_err().contains("no majority"));
+    assert!(deploy(list(&cluster, 3).replace("http:", "https:")).await.unwrap_err().contains("changes peer URLs"));
+}
+
+#[tokio::test]
+async fn a_member_serves_while_it_announces_its_removal_and_stays_if_that_is_cancelled() {
+    let cluster = Cluster::start("resize-delay", 2, &["--removal-delay=1h", "--strict-reconfig-check=false"]).await;
+    let (member, id) = (&cluster.members[1], cluster.id(1).await);
+    let readiness = async |status: u16| {
+        let probe = async || (http1::get(member.client_port, "/readyz").await.status == status).then_some(());
+        until(&format!("/readyz answers {status}"), probe).await;
+    };
+    readiness(200).await;
+    let client = member.client().with_timeout(None);
+    let removal = tokio::spawn(async move { client.member_remove(id).await });
+    readiness(503).await;
+    member.client().put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.unwrap();
+    removal.abort();
+    readiness(200).await;
+    await_size(&cluster, 2).await;
+}
+
+#[tokio::test]
+async fn a_learner_exits_when_a_growth_is_taken_back() {
+    let mut cluster = Cluster::plan("resize-back", 2, &[&FLAGS[..], &["--auto-promote-learners=false"]].concat());
+    start(&mut cluster, 0..1);
+    await_size(&cluster, 1).await;
+    resize(&cluster, &[&list(&cluster, 2)]).await.unwrap();
+    cluster.members[1].flags(&["--initial-cluster-state=existing"]);
+    start(&mut cluster, 1..2);
+    cluster.members[1].logged("ready to serve client requests").await;
+    resize(&cluster, &[&list(&cluster, 1)]).await.unwrap();
+    assert!(cluster.members[1].ended().await.success());
+}
