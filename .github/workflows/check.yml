@@ -30,4 +30,8 @@ jobs:
         with:
           node-version: "20"
       - run: .github/install-rust
+      - name: Install micromamba, which installs Helm
+        run: |
+          conda create --yes --prefix "$RUNNER_TEMP/conda" --override-channels --channel conda-forge micromamba
+          echo "$RUNNER_TEMP/conda/bin" >> "$GITHUB_PATH"
       - run: .ci/run

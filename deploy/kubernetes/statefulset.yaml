@@ -1,10 +1,27 @@
-# A cluster of three members, in any namespace:
+# A cluster of three members, in any namespace. `cargo x chart` renders this file from deploy/helm/quorate.
 #
 #   kubectl apply --namespace NAMESPACE -f deploy/kubernetes/statefulset.yaml
 #
 # Clients connect to http://etcd.NAMESPACE.svc:2379. TLS and authentication are off, so every pod that can reach the
 # members has full access.
+---
+# Source: quorate/templates/disruption-budget.yaml
+# Draining nodes keeps a quorum.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: etcd
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+      app.kubernetes.io/instance: quorate
 
+---
+# Source: quorate/templates/services.yaml
 # Gives each member a DNS name that outlives its address.
 apiVersion: v1
 kind: Service
@@ -23,6 +40,7 @@ spec:
     - { name: peer, port: 2380, targetPort: peer }
     - { name: metrics, port: 2381, targetPort: metrics }
 ---
+# Source: quorate/templates/services.yaml
 # Sends clients to the members that are ready.
 apiVersion: v1
 kind: Service
@@ -36,7 +54,9 @@ spec:
     app.kubernetes.io/instance: quorate
   ports:
     - { name: client, port: 2379, targetPort: client }
+
 ---
+# Source: quorate/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -44,49 +64,58 @@ metadata:
   labels:
     app.kubernetes.io/name: etcd
 spec:
-  # Changing this number does not add or remove members: see docs/guides/members.md.
+  # Changing only this number does not add or remove members: see docs/guides/helm.md.
   replicas: 3
   serviceName: etcd-peers
   # No member becomes ready until all have started. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: &labels
+    matchLabels:
       app.kubernetes.io/name: etcd
       app.kubernetes.io/instance: quorate
   template:
     metadata:
-      labels: *labels
+      labels:
+        app.kubernetes.io/name: etcd
+        app.kubernetes.io/instance: quorate
     spec:
       # The Service etcd would add variables such as ETCD_PORT, and the member reads every ETCD_ variable as an option.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Each member needs a node of its own. Remove this to try the file with fewer than three nodes.
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
+          # Each member needs a node of its own.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
-                matchLabels: *labels
+                matchLabels:
+                  app.kubernetes.io/name: etcd
+                  app.kubernetes.io/instance: quorate
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: *labels
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        # Otherwise every mount makes all data files writable for the group.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+            matchLabels:
+              app.kubernetes.io/name: etcd
+              app.kubernetes.io/instance: quorate
       containers:
         - name: etcd
-          # Load the image on every node under this name, or replace the name with that in your registry.
           image: localhost/quorate:0.1.0
           imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
           command:
             - etcd
             - --name=$(POD_NAME)
@@ -100,13 +129,13 @@ spec:
             - --initial-advertise-peer-urls=http://$(POD_NAME).$(DOMAIN):2380
             - --initial-cluster=etcd-0=http://etcd-0.$(DOMAIN):2380,etcd-1=http://etcd-1.$(DOMAIN):2380,etcd-2=http://etcd-2.$(DOMAIN):2380
             - --auto-compaction-retention=1h
-            # A member that has lost its volume is replaced, while the other two run.
+            # A member that has lost its volume is replaced, while a majority runs.
             - --auto-rejoin
           # Further ETCD_ options. Changing them, unlike changing this template, restarts no running member.
           envFrom:
             - configMapRef: { name: etcd, optional: true }
           env:
-            # The cluster begins only when all three run, so one remaining volume prevents a second, empty cluster.
+            # The cluster begins only when all members run, so one remaining volume prevents a second, empty cluster.
             # etcd ignores the variable, but would refuse the flag.
             - name: ETCD_STRICT_FIRST_START
               value: "true"
@@ -140,16 +169,10 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 10
             failureThreshold: 2
-          # There are no limits: throttling delays heartbeats, and memory depends on the load.
           resources:
             requests:
               cpu: 250m
               memory: 512Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - { name: data, mountPath: /var/lib/etcd }
   volumeClaimTemplates:
@@ -159,19 +182,4 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests:
-            # The default quota of 2 GiB needs 6 GB.
             storage: 8Gi
----
-# Draining nodes keeps a quorum.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: etcd
-  labels:
-    app.kubernetes.io/name: etcd
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: etcd
-      app.kubernetes.io/instance: quorate

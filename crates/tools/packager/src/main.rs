@@ -4,6 +4,7 @@
 //! All time stamps are that of the commit, so that equal builds give equal files.
 
 mod archive;
+mod chart;
 mod debian;
 mod image;
 mod licenses;
@@ -42,6 +43,7 @@ fn main() -> Result<()> {
         (format!("{folder}.tar.gz"), tarball(&release, &folder, &licenses)?),
         (format!("quorate_{VERSION}_{architecture}.deb"), debian::package(&release, &licenses)?),
         (format!("quorate-{VERSION}-{image}.tar"), image::build(&release, &licenses)?),
+        (format!("quorate-{VERSION}.tgz"), chart::package(&release)?),
         (format!("{folder}-licenses.txt"), licenses.into_bytes()),
     ];
     fs::create_dir_all(&output)?;
@@ -77,7 +79,7 @@ fn write_checksums(output: &Path) -> Result<()> {
     for entry in fs::read_dir(output)? {
         names.push(entry?.file_name().to_string_lossy().into_owned());
     }
-    let prefixes = [format!("quorate-{VERSION}-"), format!("quorate_{VERSION}_")];
+    let prefixes = [format!("quorate-{VERSION}-"), format!("quorate_{VERSION}_"), format!("quorate-{VERSION}.tgz")];
     names.retain(|name| prefixes.iter().any(|prefix| name.starts_with(prefix)) && output.join(name).is_file());
     names.sort();
     let mut sums = String::new();

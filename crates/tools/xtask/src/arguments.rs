@@ -28,6 +28,8 @@ pub enum Task {
     Fix,
     /// Writes the manual's pages of flags, commands and metrics, and the figures of its limits
     Reference,
+    /// Renders the plain StatefulSet from the Helm chart, and copies the alerting rules into the chart
+    Chart,
     /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,
     /// Checks the dependencies against RustSec's advisories, which it downloads from GitHub

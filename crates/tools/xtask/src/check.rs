@@ -2,7 +2,9 @@
 
 use crate::clients::Driver;
 use crate::schedule::{self, Step};
-use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, workflows};
+use crate::{
+    build, chaos, chart, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, workflows,
+};
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 use std::path::Path;
@@ -89,10 +91,11 @@ const BASIC: [Step; 7] = [
 const BESIDE_E2E: [&str; 2] = ["sim", "lints"];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 22] = [
+const FURTHER: [Step; 23] = [
     ("documentation", documentation),
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
+    ("chart-lints", chart::lint),
     ("console-lints", console::lint),
     ("workflow-lints", workflows::lint),
     ("dependencies", dist::check_dependencies),

@@ -33,7 +33,7 @@ impl Architecture {
     }
 }
 
-/// Writes the archive, the package and the image to `target/dist`. By default they are for this machine.
+/// Writes the archive, the package, the image and the chart to `target/dist`. By default they are for this machine.
 pub fn run(architecture: Option<Architecture>) -> Result<()> {
     let (target, directory) = build(architecture)?;
     let bytes = std::fs::metadata(directory.join("etcd")).context("the build has made no program")?.len();

@@ -78,6 +78,7 @@ pub fn scale() -> Result<()> {
 pub fn install() -> Result<()> {
     real_etcd::all()?;
     tools::kubernetes()?;
+    tools::helm()?;
     tools::debian()?;
     dist::run(None)?;
     let mut command = command(&[INSTALL.to_owned()], &[])?;

@@ -7,6 +7,7 @@ mod arguments;
 mod bench;
 mod build;
 mod chaos;
+mod chart;
 mod check;
 mod clients;
 mod compat;
@@ -41,6 +42,7 @@ fn main() -> Result<()> {
         Task::Check { all, only, .. } => check::check(all, only.as_deref()),
         Task::Fix => check::fix(),
         Task::Reference => reference::write(),
+        Task::Chart => chart::write(),
         Task::Tidy => tidy::tidy(),
         Task::Sim { seed, seeds, unlimited_faults: true, .. } => check::sim_unlimited_faults(seed, seeds),
         Task::Sim { seed, seeds, minutes, members, unlimited_faults: false } => {

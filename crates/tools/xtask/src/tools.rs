@@ -14,6 +14,7 @@ pub const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.22.3");
 /// The packages of conda-forge that the tests of `deploy` run.
 const KUBERNETES: [&str; 4] =
     ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-node=1.34.3", "docker-compose"];
+const HELM: &str = "kubernetes-helm=4.2.0";
 /// The S3 server for the tests of the archive.
 const MINIO: &str = "minio-server=2025.01.20.14.49.07";
 /// The emulator of Azure for the same tests. It asks for Node 22, but its blob service runs on Node 20.
@@ -37,6 +38,11 @@ pub fn path_with((name, version): (&str, &str)) -> Result<OsString> {
 /// Installs kubeadm, kube-apiserver, kubectl and Compose.
 pub fn kubernetes() -> Result<()> {
     conda_forge("kubernetes", &KUBERNETES)
+}
+
+/// Installs Helm, and returns the program.
+pub fn helm() -> Result<PathBuf> {
+    conda_forge("helm", &[HELM]).map(|()| cache("helm").join("bin/helm"))
 }
 
 /// Installs MinIO.

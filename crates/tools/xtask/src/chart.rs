@@ -1,0 +1,54 @@
+//! Checks the Helm chart, and keeps the files current that are derived from it or copied into it.
+
+use crate::{shell, tools};
+use anyhow::{Result, ensure};
+use std::fs;
+use std::process::Command;
+
+const CHART: &str = "deploy/helm/quorate";
+/// Together with the defaults, these values reach each template.
+const ALL_FEATURES: &str = "--set=tls.enabled=true,auth.rbac.existingSecret=root,backup.location=s3://bucket,\
+    metrics.podMonitor.enabled=true,networkPolicy.allowExternal=false,podAntiAffinityPreset=soft";
+const PLAIN: &str = "--set=plainManifest=true,networkPolicy.enabled=false";
+const PLAIN_HEADER: &str = "\
+# A cluster of three members, in any namespace. `cargo x chart` renders this file from deploy/helm/quorate.
+#
+#   kubectl apply --namespace NAMESPACE -f deploy/kubernetes/statefulset.yaml
+#
+# Clients connect to http://etcd.NAMESPACE.svc:2379. TLS and authentication are off, so every pod that can reach the
+# members has full access.
+";
+
+/// Runs `helm lint`, and fails if [`write()`] would change a file.
+pub fn lint() -> Result<()> {
+    shell::run(helm(&["lint", "--strict", "--quiet", CHART])?)?;
+    shell::run(helm(&["lint", "--strict", "--quiet", CHART, ALL_FEATURES])?)?;
+    for (path, content) in derived()? {
+        ensure!(fs::read_to_string(shell::root().join(path))? == content, "{path} is out of date; run `cargo x chart`");
+    }
+    Ok(())
+}
+
+/// Writes the derived files.
+pub fn write() -> Result<()> {
+    derived()?.into_iter().try_for_each(|(path, content)| Ok(fs::write(shell::root().join(path), content)?))
+}
+
+fn derived() -> Result<[(&'static str, String); 2]> {
+    let plain = shell::stdout(helm(&["template", "etcd", CHART, PLAIN])?)?;
+    // A chart cannot read files outside its folder, and Helm warns of a symbolic link at each use.
+    let rules = fs::read_to_string(shell::root().join("deploy/monitoring/rules.yaml"))?;
+    Ok([
+        ("deploy/kubernetes/statefulset.yaml", format!("{PLAIN_HEADER}{}\n", plain.trim_end())),
+        (
+            "deploy/helm/quorate/files/rules.yaml",
+            format!("# `cargo x chart` copies this file from deploy/monitoring.\n{rules}"),
+        ),
+    ])
+}
+
+fn helm(arguments: &[&str]) -> Result<Command> {
+    let mut helm = Command::new(tools::helm()?);
+    helm.args(arguments).current_dir(shell::root());
+    Ok(helm)
+}

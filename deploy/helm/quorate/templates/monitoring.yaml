@@ -1,0 +1,19 @@
+{{- if .Values.metrics.podMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- include "quorate.metadata" (list . "") | nindent 2 }}
+    {{- with .Values.metrics.podMonitor.additionalLabels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  podMetricsEndpoints:
+    - port: metrics
+---
+# The rules see only the job of this release, so that two releases do not raise each alert twice.
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata: {{- include "quorate.metadata" (list . "") | nindent 2 }}
+    {{- with .Values.metrics.podMonitor.additionalLabels }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- $job := printf `job="%s/%s${1}"` .Release.Namespace (include "quorate.fullname" .) }}
+spec: {{- regexReplaceAll `job=~"\.\*etcd(-archive)?\.\*"` (.Files.Get "files/rules.yaml") $job | fromYaml | toYaml | nindent 2 }}
+{{- end }}

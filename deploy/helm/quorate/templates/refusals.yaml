@@ -1,0 +1,32 @@
+{{- $secrets := values .Values.tls.existingSecrets | compact | len }}
+{{- if and $secrets (or (ne $secrets 3) (not .Values.tls.enabled)) }}
+{{- fail "tls.existingSecrets needs tls.enabled=true, and the three names server, peer and client" }}
+{{- end }}
+{{- if and .Values.plainManifest .Values.tls.enabled (not $secrets) }}
+{{- fail "certificates name their namespace, so plainManifest needs tls.existingSecrets" }}
+{{- end }}
+{{- if and (hasPrefix "/" (.Values.backup.location | default "")) (not .Values.extraVolumeMounts) }}
+{{- fail "a directory as backup.location needs a shared volume in extraVolumes and extraVolumeMounts" }}
+{{- end }}
+{{- range .Values.extraEnvVars }}
+{{- if regexMatch "^ETCD_(NAME|DATA_DIR|.*_URLS|INITIAL_CLUSTER|AUTO_COMPACTION_RETENTION|AUTO_REJOIN|STRICT_FIRST_START)$" .name }}
+{{- fail (printf "remove %s from extraEnvVars, because the chart sets it" .name) }}
+{{- end }}
+{{- end }}
+{{- range $label, $_ := pick (.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+{{- fail (printf "podLabels must not set %s, which selects the members" $label) }}
+{{- end }}
+
+{{- /* The hook has no previous list to compare when a release takes over an existing StatefulSet. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
+{{- $command := (first .spec.template.spec.containers).command | default list }}
+{{- if not (has "--data-dir=/var/lib/etcd/data" $command) }}
+{{- fail (printf "the StatefulSet %s keeps its data elsewhere, so the members would begin empty; use another release name" .metadata.name) }}
+{{- end }}
+{{- if ne $.Values.tls.enabled (has "--listen-peer-urls=https://0.0.0.0:2380" $command) }}
+{{- fail "tls.enabled cannot change, because the members would lose each other; keep it, or copy the data to a new release" }}
+{{- end }}
+{{- if and $.Release.IsInstall (ne (int .spec.replicas) (int $.Values.replicaCount)) }}
+{{- fail (printf "take the StatefulSet over with replicaCount=%d, and change the size afterwards" (int .spec.replicas)) }}
+{{- end }}
+{{- end }}

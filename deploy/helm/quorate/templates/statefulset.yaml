@@ -1,0 +1,177 @@
+{{- $name := include "quorate.fullname" . }}
+{{- $scheme := include "quorate.scheme" . }}
+{{- $certificates := ternary (list "server" "peer" "client") list .Values.tls.enabled }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "quorate.metadata" (list . "") | nindent 2 }}
+spec:
+  # Changing only this number does not add or remove members: see docs/guides/helm.md.
+  replicas: {{ .Values.replicaCount }}
+  serviceName: {{ $name }}-peers
+  # No member becomes ready until all have started. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "quorate.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- include "quorate.pod" . | nindent 6 }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.podAntiAffinityPreset "hard" }}
+          # Each member needs a node of its own.
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "quorate.selector" . | nindent 18 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "quorate.selector" . | nindent 20 }}
+          {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+      containers:
+        - name: etcd
+          {{- include "quorate.container" . | nindent 10 }}
+          command:
+            - etcd
+            - --name=$(POD_NAME)
+            # The root of the volume belongs to root and may contain lost+found.
+            - --data-dir=/var/lib/etcd/data
+            # A pod's own name may not resolve yet when it starts, so the member listens on all addresses.
+            - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
+            - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
+            - --listen-metrics-urls=http://0.0.0.0:2381
+            - --advertise-client-urls={{ $scheme }}://$(POD_NAME).$(DOMAIN):2379
+            - --initial-advertise-peer-urls={{ $scheme }}://$(POD_NAME).$(DOMAIN):2380
+            - --initial-cluster={{ ternary (include "quorate.members" .) "$(MEMBERS)" .Values.plainManifest }}
+            - --auto-compaction-retention={{ toJson .Values.autoCompactionRetention | trimAll "\"" }}
+            # A member that has lost its volume is replaced, while a majority runs.
+            - --auto-rejoin
+            {{- if .Values.tls.enabled }}
+            {{- range $prefix, $folder := dict "" "server" "peer-" "peer" }}
+            - --{{ $prefix }}cert-file=/etc/etcd/{{ $folder }}/tls.crt
+            - --{{ $prefix }}key-file=/etc/etcd/{{ $folder }}/tls.key
+            - --{{ $prefix }}trusted-ca-file=/etc/etcd/{{ $folder }}/ca.crt
+            - --{{ $prefix }}client-cert-auth
+            {{- end }}
+            # The address of a pod changes, so a peer is known by its wildcard name. That also keeps clients out if one
+            # authority signs all certificates.
+            - --peer-skip-client-san-verification
+            - --peer-cert-allowed-hostname=$(POD_NAME).$(DOMAIN)
+            {{- end }}
+            {{- if .Values.auth.rbac.existingSecret }}
+            - --initial-root-password-file=/etc/etcd/root/password
+            {{- end }}
+            {{- with .Values.backup.location }}
+            - {{ printf "--archive-location=%s" . | quote }}
+            - --archive-args=--temp-dir=/tmp,--retain={{ $.Values.backup.retain }}{{ with $.Values.backup.recipient }},--recipient={{ . }}{{ end }}
+            {{- end }}
+          # Further ETCD_ options. Changing them, unlike changing this template, restarts no running member.
+          envFrom:
+            - configMapRef: { name: {{ $name }}, optional: true }
+            {{- with .Values.backup.existingSecret }}
+            - secretRef: { name: {{ quote . }} }
+            {{- end }}
+          env:
+            # The cluster begins only when all members run, so one remaining volume prevents a second, empty cluster.
+            # etcd ignores the variable, but would refuse the flag.
+            - name: ETCD_STRICT_FIRST_START
+              value: "true"
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
+            # The search list of the pod adds the cluster's domain.
+            - name: DOMAIN
+              value: {{ include "quorate.domain" . }}
+            {{- if not .Values.plainManifest }}
+            - name: MEMBERS
+              valueFrom:
+                configMapKeyRef: { name: {{ $name }}-members, key: list }
+            # The hook adds all new members before their pods exist. They become voters one at a time.
+            - { name: ETCD_MAX_LEARNERS, value: "7" }
+            - { name: ETCD_AUTO_PROMOTE_LEARNERS, value: "true" }
+            # Two readiness probes must fail before the Service drops a member.
+            - { name: ETCD_REMOVAL_DELAY, value: 13s }
+            {{- end }}
+            {{- if .Values.tls.enabled }}
+            - { name: ETCDCTL_ENDPOINTS, value: "https://$(POD_NAME).$(DOMAIN):2379" }
+            {{- end }}
+            {{- with include "quorate.credentials" . }}{{ trim . | nindent 12 }}{{ end }}
+            {{- with .Values.extraEnvVars }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - { name: client, containerPort: 2379 }
+            - { name: peer, containerPort: 2380 }
+            - { name: metrics, containerPort: 2381 }
+          # Only readiness depends on a quorum. Restarting a member does not bring a quorum back.
+          startupProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 10
+            # A repair of damaged data precedes the first response, and a restart would begin it again.
+            failureThreshold: 900
+          livenessProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 2
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/etcd }
+            {{- range $certificates }}
+            - { name: {{ . }}, mountPath: /etc/etcd/{{ . }} }
+            {{- end }}
+            {{- if .Values.auth.rbac.existingSecret }}
+            - { name: root, mountPath: /etc/etcd/root }
+            {{- end }}
+            {{- if .Values.backup.location }}
+            - { name: temp, mountPath: /tmp }
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      {{- if or $certificates .Values.auth.rbac.existingSecret .Values.backup.location .Values.extraVolumes }}
+      volumes:
+        {{- range $certificates }}
+        - name: {{ . }}
+          secret: { secretName: {{ include "quorate.tlsSecret" (list $ .) | quote }} }
+        {{- end }}
+        {{- if .Values.auth.rbac.existingSecret }}
+        - name: root
+          secret: {{- include "quorate.rootSecret" . | nindent 12 }}
+        {{- end }}
+        {{- if .Values.backup.location }}
+        - { name: temp, emptyDir: {} }
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass | default (.Values.global).storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size }}
