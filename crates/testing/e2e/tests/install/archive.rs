@@ -35,7 +35,7 @@ impl Unpacked {
 #[test]
 fn the_checksums_cover_all_files() {
     let checked = succeed(command("sha256sum").args(["-c", "SHA256SUMS"]).current_dir(release::directory()), b"");
-    for suffix in ["linux-amd64.tar.gz", "_amd64.deb", "-oci.tar", "linux-amd64-licenses.txt"] {
+    for suffix in ["linux-amd64.tar.gz", "_amd64.deb", "-oci.tar", ".tgz", "linux-amd64-licenses.txt"] {
         assert!(checked.contains(&format!("{suffix}: OK")), "{checked}");
     }
 }

@@ -3,6 +3,7 @@
 //! No container engine or kubelet runs. The tests translate each file into a runtime configuration as those would,
 //! without seccomp profiles and resource limits. Nothing here may change or use the host's network namespace.
 
+mod cluster;
 mod control_plane;
 mod dns;
 mod json;
@@ -12,6 +13,7 @@ mod pod;
 mod runtime;
 
 mod archive;
+mod chart;
 mod compose;
 mod decoding;
 mod default_command;

@@ -53,10 +53,17 @@ impl Host {
         nsenter
     }
 
+    /// A silent curl in this namespace that reads no configuration.
+    pub fn curl(&self) -> Command {
+        let mut curl = self.command("curl");
+        curl.args(["--disable", "--silent"]);
+        curl
+    }
+
     /// Requests a URL from this namespace. Returns the status, or 0 if there is no response in time.
     pub fn status(&self, url: &str, timeout_seconds: u64) -> u16 {
-        let mut curl = self.command("curl");
-        curl.args(["--disable", "--silent", "--output", "/dev/null", "--write-out", "%{http_code}"]);
+        let mut curl = self.curl();
+        curl.args(["--output", "/dev/null", "--write-out", "%{http_code}"]);
         let output = run(curl.args(["--max-time", &timeout_seconds.to_string(), url]), b"");
         String::from_utf8_lossy(&output.stdout).parse().unwrap_or_else(|_| panic!("curl has failed: {output:?}"))
     }

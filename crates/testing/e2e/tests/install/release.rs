@@ -37,6 +37,11 @@ pub fn image() -> PathBuf {
     file(&format!("quorate-{VERSION}-oci.tar"))
 }
 
+/// The packaged Helm chart.
+pub fn chart() -> PathBuf {
+    file(&format!("quorate-{VERSION}.tgz"))
+}
+
 /// A file below `deploy`.
 pub fn deployment(name: &str) -> PathBuf {
     project_root().join("deploy").join(name)

@@ -6,10 +6,11 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use testkit::{Process, log, project_root};
 
-/// A program of Kubernetes, or `docker-compose`.
+/// A program of Kubernetes, `helm` or `docker-compose`.
 #[track_caller]
 pub fn cached(name: &str) -> PathBuf {
-    let program = project_root().join(".cache/kubernetes/bin").join(name);
+    let directory = if name == "helm" { ".cache/helm/bin" } else { ".cache/kubernetes/bin" };
+    let program = project_root().join(directory).join(name);
     assert!(program.is_file(), "{} is missing: `cargo x check --only install` installs it", program.display());
     program
 }
@@ -42,6 +43,10 @@ impl Daemon {
         log::read(&self.log)
     }
 
+    pub fn log_tail(&self) -> String {
+        log::tail(&self.log, 30)
+    }
+
     #[track_caller]
     pub fn assert_running(&mut self) {
         assert_eq!(self.process.exit_status(), None, "the process of {} has exited", self.log.display());
@@ -51,7 +56,7 @@ impl Daemon {
 impl Drop for Daemon {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("--- {}\n{}", self.log.display(), log::tail(&self.log, 30));
+            eprintln!("--- {}\n{}", self.log.display(), self.log_tail());
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::control_plane::Node;
 use super::dns::Dns;
-use super::json::{items, parse};
+use super::json::{items, parse, selects};
 use super::kubelet::{self, await_ready, probe};
 use super::members::put;
 use super::pod::Pod;
@@ -68,9 +68,7 @@ fn admitted_pods(image: &Image) -> (Vec<Value>, Value) {
     let pods = poll(|| items(&node.get("pods")["items"]).to_vec(), |pods| pods.len() == 4);
 
     let service = node.get("service/etcd");
-    let selector = service["spec"]["selector"].as_object().unwrap();
-    let is_selected = |pod: &Value| selector.iter().all(|(label, value)| pod["metadata"]["labels"][label] == *value);
-    let (members, mut others): (Vec<Value>, Vec<Value>) = pods.into_iter().partition(is_selected);
+    let (members, mut others): (Vec<Value>, Vec<Value>) = pods.into_iter().partition(|pod| selects(&service, pod));
     assert_eq!(members.len(), 3, "clients must not be sent to the archiver");
     (members, others.remove(0))
 }

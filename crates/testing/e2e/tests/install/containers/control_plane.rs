@@ -13,13 +13,13 @@ use std::process::Command;
 use testkit::command::{run, succeed};
 use testkit::{ours, poll};
 
-/// The namespace for `statefulset.yaml`.
+/// The namespace for `statefulset.yaml` and the chart.
 pub const NAMESPACE: &str = "storage";
 
 /// A node on which kubeadm has written certificates, kubeconfigs and static pods.
 pub struct Node<'a> {
     image: &'a Image,
-    host: Host,
+    pub host: Host,
     /// The root directory for kubeadm.
     root: PathBuf,
 }
@@ -101,13 +101,18 @@ impl<'a> Node<'a> {
         Daemon::start(manager.arg("--kubeconfig").arg(self.kubeconfig()), &self.path("controllers.log"))
     }
 
-    /// Applies `statefulset.yaml` in a new namespace with the restricted Pod Security level.
-    pub fn apply_statefulset(&self) {
+    /// Creates [`NAMESPACE`] with the restricted Pod Security level.
+    pub fn create_namespace(&self) {
         self.kubectl(&["create", "namespace", NAMESPACE]);
         // `enforce` checks pods, and `warn` also checks their templates.
         for mode in ["enforce", "warn"] {
             self.kubectl(&["label", "namespace", NAMESPACE, &format!("pod-security.kubernetes.io/{mode}=restricted")]);
         }
+    }
+
+    /// Creates [`NAMESPACE`], and applies `statefulset.yaml` in it.
+    pub fn apply_statefulset(&self) {
+        self.create_namespace();
         self.apply("statefulset.yaml");
     }
 
@@ -142,10 +147,16 @@ impl<'a> Node<'a> {
 
     /// kubectl without a namespace. A warning is an error.
     pub fn kubectl_command(&self) -> Command {
-        let mut kubectl = self.host.command(cached("kubectl"));
-        kubectl.env("HOME", &self.root).env("KUBECONFIG", self.kubeconfig());
+        let mut kubectl = self.client("kubectl");
         kubectl.arg("--warnings-as-errors");
         kubectl
+    }
+
+    /// A program that acts as the administrator.
+    pub fn client(&self, program: &str) -> Command {
+        let mut client = self.host.command(cached(program));
+        client.env("HOME", &self.root).env("KUBECONFIG", self.kubeconfig());
+        client
     }
 
     fn kubeconfig(&self) -> PathBuf {

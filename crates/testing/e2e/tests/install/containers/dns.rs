@@ -1,21 +1,26 @@
 //! A cluster's DNS server. It never forwards a query.
 
+use super::control_plane::NAMESPACE;
 use crate::network::Host;
 use crate::tools::Daemon;
 use rustix::process::Signal;
-use std::collections::BTreeMap;
-use std::fs;
+use std::collections::BTreeSet;
+use std::fs::{self, Permissions};
 use std::net::Ipv4Addr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use testkit::poll;
 
 /// The cluster's domain. It is not the usual `cluster.local`, on which no manifest may depend.
-pub const DOMAIN: &str = "cluster.test";
+const DOMAIN: &str = "cluster.test";
+
+/// A name may have several addresses.
+pub type Records = BTreeSet<(String, Ipv4Addr)>;
 
 pub struct Dns {
     dnsmasq: Daemon,
     file: PathBuf,
-    records: BTreeMap<String, Ipv4Addr>,
+    records: Records,
 }
 
 impl Dns {
@@ -26,14 +31,24 @@ impl Dns {
         dnsmasq.args(["--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--local=/#/"]);
         dnsmasq.args(["--log-queries", "--log-facility=-"]).arg(format!("--addn-hosts={}", file.display()));
         let dnsmasq = Daemon::start(&mut dnsmasq, &file.with_extension("log"));
-        let dns = Dns { dnsmasq, file: file.to_owned(), records: BTreeMap::new() };
+        let dns = Dns { dnsmasq, file: file.to_owned(), records: Records::new() };
         poll(|| dns.loads(), |loads| *loads > 0);
         dns
     }
 
     /// Adds or replaces a record.
     pub fn publish(&mut self, name: &str, address: Ipv4Addr) {
-        self.records.insert(name.to_owned(), address);
+        let others = self.records.iter().filter(|(other, _)| other != name).cloned();
+        let records = others.chain([(name.to_owned(), address)]).collect();
+        self.replace(records);
+    }
+
+    /// Replaces all records.
+    pub fn replace(&mut self, records: Records) {
+        if records == self.records {
+            return;
+        }
+        self.records = records;
         let lines = self.records.iter().map(|(name, address)| format!("{address} {name}\n"));
         fs::write(&self.file, lines.collect::<String>()).unwrap();
         let before = self.loads();
@@ -51,7 +66,15 @@ impl Dns {
     }
 }
 
-/// The resolv.conf of a pod in `namespace`.
-pub fn resolv_conf(server: &Host, namespace: &str) -> String {
-    format!("search {namespace}.svc.{DOMAIN} svc.{DOMAIN} {DOMAIN}\nnameserver {}\noptions ndots:5\n", server.address)
+/// Qualifies `SERVICE` or `POD.SERVICE`.
+pub fn full_name(name: &str) -> String {
+    format!("{name}.{NAMESPACE}.svc.{DOMAIN}")
+}
+
+/// Writes the resolv.conf of a pod to `file`, and returns its mount.
+pub fn resolv_conf(server: &Host, file: PathBuf) -> (PathBuf, String) {
+    let search = format!("{NAMESPACE}.svc.{DOMAIN} svc.{DOMAIN} {DOMAIN}");
+    fs::write(&file, format!("search {search}\nnameserver {}\noptions ndots:5\n", server.address)).unwrap();
+    fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
+    (file, "/etc/resolv.conf".to_owned())
 }

@@ -26,3 +26,8 @@ pub fn texts(value: &Value) -> Vec<String> {
 pub fn named<'a>(list: &'a Value, name: &Value) -> &'a Value {
     items(list).iter().find(|item| item["name"] == *name).unwrap_or_else(|| panic!("{name} is not in {list}"))
 }
+
+pub fn selects(service: &Value, pod: &Value) -> bool {
+    let selector = service["spec"]["selector"].as_object().unwrap();
+    selector.iter().all(|(label, value)| pod["metadata"]["labels"][label] == *value)
+}

@@ -51,13 +51,16 @@ fn expand(word: &str, environment: &[(String, String)]) -> String {
 
 /// Sends the probe `kind` from `node` to the pod on `host`, and returns the status.
 pub fn probe(pod: &Value, kind: &str, node: &Host, host: &Host) -> u16 {
+    node.status(&probe_url(pod, kind, host), container(pod)[kind]["timeoutSeconds"].as_u64().unwrap())
+}
+
+pub fn probe_url(pod: &Value, kind: &str, host: &Host) -> String {
     let container = container(pod);
     let request = &container[kind]["httpGet"];
     assert_eq!(request["scheme"], "HTTP", "{kind}");
     let address = request["host"].as_str().map_or_else(|| host.address.to_string(), str::to_owned);
     let port = &named(&container["ports"], &request["port"])["containerPort"];
-    let url = format!("http://{address}:{port}{}", text(&request["path"]));
-    node.status(&url, container[kind]["timeoutSeconds"].as_u64().unwrap())
+    format!("http://{address}:{port}{}", text(&request["path"]))
 }
 
 /// Waits until each of the three probes has succeeded.

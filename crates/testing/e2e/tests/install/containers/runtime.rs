@@ -65,18 +65,28 @@ impl Image {
 
     /// Starts a container in the network namespace of `host`.
     pub fn start(&self, options: &Options, host: &Host) -> Container<'_> {
-        let id = unique_name();
-        let bundle = self.path(&id);
-        fs::create_dir(&bundle).unwrap();
-        fs::write(bundle.join("config.json"), self.configuration(options, host).to_string()).unwrap();
-        let runc = Daemon::start(self.runc().arg("run").arg("--bundle").arg(&bundle).arg(&id), &bundle.join("log"));
-        let mut container = Container { image: self, id, runc };
+        let mut container = self.launch(options, host);
         let state = || {
             container.runc.assert_running();
             run(self.runc().args(["state", &container.id]), b"")
         };
         poll(state, |state| String::from_utf8_lossy(&state.stdout).contains("\"running\""));
         container
+    }
+
+    /// Like [`Image::start`], but does not wait, so the container may exit at once.
+    pub fn launch(&self, options: &Options, host: &Host) -> Container<'_> {
+        let id = unique_name();
+        let bundle = self.path(&id);
+        fs::create_dir(&bundle).unwrap();
+        fs::write(bundle.join("config.json"), self.configuration(options, host).to_string()).unwrap();
+        let runc = Daemon::start(self.runc().arg("run").arg("--bundle").arg(&bundle).arg(&id), &bundle.join("log"));
+        Container { image: self, id, runc }
+    }
+
+    /// Runs a command with the user and the environment of the container `id`.
+    pub fn exec(&self, id: &str, command: &[impl AsRef<str>]) -> Output {
+        run(self.runc().args(["exec", id]).args(command.iter().map(AsRef::as_ref)), b"")
     }
 
     fn configuration(&self, options: &Options, host: &Host) -> Value {
@@ -121,14 +131,14 @@ fn bind_mount(source: &Path, target: &str) -> Value {
 /// A running container. Dropping it sends SIGKILL and deletes it.
 pub struct Container<'a> {
     image: &'a Image,
-    id: String,
-    runc: Daemon,
+    pub id: String,
+    pub runc: Daemon,
 }
 
 impl Container<'_> {
     /// Runs a command with the user and the environment of the container.
     pub fn exec(&self, command: &[impl AsRef<str>]) -> Output {
-        run(self.image.runc().args(["exec", &self.id]).args(command.iter().map(AsRef::as_ref)), b"")
+        self.image.exec(&self.id, command)
     }
 
     /// Repeats a command until it succeeds, and returns its stdout.
@@ -137,9 +147,18 @@ impl Container<'_> {
         String::from_utf8(poll(|| self.exec(command), |output| output.status.success()).stdout).unwrap()
     }
 
+    /// Sends SIGTERM. Returns false if the container does not run yet, or has exited.
+    pub fn terminate(&self) -> bool {
+        run(self.image.runc().args(["kill", &self.id, "TERM"]), b"").status.success()
+    }
+
     /// Sends SIGTERM and waits for the exit.
     pub fn stop(mut self) -> ExitStatus {
-        succeed(self.image.runc().args(["kill", &self.id, "TERM"]), b"");
+        assert!(self.terminate(), "the container does not run");
+        self.wait()
+    }
+
+    pub fn wait(&mut self) -> ExitStatus {
         poll(|| self.runc.process.exit_status(), Option::is_some).unwrap()
     }
 }

@@ -2,14 +2,14 @@
 
 use super::control_plane::Node;
 use super::dns::Dns;
-use super::json::{items, named, text};
+use super::json::{items, named, selects, text};
 use super::kubelet::{self, await_ready, probe};
 use super::members::{get, leader, put};
 use super::pod::Pod;
 use super::runtime::Image;
 use crate::network::Host;
 use crate::release;
-use serde_json::{Value, json};
+use serde_json::Value;
 use testkit::poll;
 
 #[test]
@@ -51,32 +51,6 @@ fn three_pods_keep_a_put_and_the_leader_returns_at_another_address() {
     assert_eq!(get(&returned.container, "after"), "3");
 }
 
-#[test]
-fn a_pod_that_has_lost_its_volume_is_replaced() {
-    let (image, node) = (Image::unpack(), Host::bridge());
-    let definitions = admitted_pods(&image);
-    let mut dns = Dns::start(&node, &image.path("records"));
-    let mut pods = start(&image, &definitions, &node);
-    pods.iter().for_each(|pod| dns.publish(&pod.full_name(), pod.host.address));
-    pods.iter().for_each(|pod| await_ready(pod.definition, &node, &pod.host));
-    put(&pods[0].container, "before", "1");
-
-    pods.remove(0).destroy(&image);
-    let (definition, survivor) = (&definitions[0], &pods[0].container);
-    assert_eq!(
-        kubelet::container(definition)["envFrom"],
-        json!([{"configMapRef": {"name": "etcd", "optional": true}}])
-    );
-    // A rejoin needs the pod to answer at its name. With `publishNotReadyAddresses`, the record waits for no probe.
-    let new = Pod::launch(&image, definition, &node, 20);
-    dns.publish(&new.full_name(), new.host.address);
-    new.await_startup(&node);
-    await_ready(definition, &node, &new.host);
-    assert_eq!(get(&new.container, "before"), "1");
-    let members = || survivor.retry(&["etcdctl", "member", "list"]);
-    poll(members, |members| members.lines().filter(|line| line.ends_with("false")).count() == 3);
-}
-
 pub fn start<'a>(image: &'a Image, definitions: &'a [Value], node: &Host) -> Vec<Pod<'a>> {
     definitions.iter().zip(10..).map(|(definition, number)| Pod::start(image, definition, node, number)).collect()
 }
@@ -107,9 +81,7 @@ fn admitted_pods(image: &Image) -> Vec<Value> {
 }
 
 fn assert_selects(service: &Value, pod: &Value) {
-    for (label, value) in service["spec"]["selector"].as_object().unwrap() {
-        assert_eq!(pod["metadata"]["labels"][label], *value);
-    }
+    assert!(selects(service, pod), "{service} does not select {pod}");
     for port in items(&service["spec"]["ports"]) {
         assert_eq!(named(&kubelet::container(pod)["ports"], &port["targetPort"])["containerPort"], port["port"]);
     }

@@ -1,0 +1,71 @@
+//! The packaged Helm chart, as the release `etcd`. This file has the steps that the tests share.
+
+mod plain;
+mod secure;
+
+use super::cluster::{Cluster, await_that, container_status};
+use super::json::{items, parse, text};
+use crate::release;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Runs `helm install` or `helm upgrade`, and returns whether it has succeeded.
+fn deploy(cluster: &Cluster, verb: &str, flags: &[&str]) -> bool {
+    let chart = release::chart();
+    cluster.helm(&[&[verb, "etcd", chart.to_str().unwrap()][..], flags].concat())
+}
+
+/// Changes one value, and keeps the others.
+fn upgrade(cluster: &Cluster, setting: &str) -> bool {
+    deploy(cluster, "upgrade", &["--reuse-values", "--set", setting])
+}
+
+/// Runs a command in the first pod, and returns its stdout. It must succeed at the first attempt.
+#[track_caller]
+fn exec(cluster: &Cluster, line: &str) -> String {
+    exec_in(cluster, &cluster.pods("etcd")[0], line)
+}
+
+#[track_caller]
+fn exec_in(cluster: &Cluster, pod: &Value, line: &str) -> String {
+    let output = cluster.exec(pod, &line.split(' ').collect::<Vec<_>>());
+    assert!(output.status.success(), "`{line}` in {}: {output:?}", pod["metadata"]["name"]);
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Waits until there are `size` ready pods, and as many members, all of which vote. Returns their ids by ordinal.
+#[track_caller]
+fn await_members(cluster: &Cluster, size: usize) -> Vec<u64> {
+    cluster.await_rollout(size);
+    let mut members = Vec::new();
+    await_that(&format!("the members are {size} voters"), || {
+        let output = cluster.exec(&cluster.pods("etcd")[0], &["etcdctl", "member", "list", "-w=json"]);
+        if !output.status.success() {
+            eprintln!("--- cannot list the members: {output:?}");
+            return false;
+        }
+        members = items(&parse(&String::from_utf8_lossy(&output.stdout))["members"]).to_vec();
+        members.len() == size && members.iter().all(|member| member["isLearner"] != true && member["name"].is_string())
+    });
+    let ids: BTreeMap<_, _> = members.iter().map(|it| (text(&it["name"]), it["ID"].as_u64().unwrap())).collect();
+    ids.into_values().collect()
+}
+
+/// The ids of the members' containers. A restart changes one.
+fn containers(cluster: &Cluster) -> Vec<String> {
+    cluster.pods("etcd").iter().map(|pod| text(&container_status(pod)["containerID"]).to_owned()).collect()
+}
+
+/// Deletes the first of three pods with its volume, and checks that only its member is replaced.
+fn lose_volume(cluster: &Cluster) {
+    let (ids, pod) = (await_members(cluster, 3), cluster.pods("etcd").remove(0));
+    cluster.control_plane.kubectl(&["delete", "--wait=false", "persistentvolumeclaim/data-etcd-0", "pod/etcd-0"]);
+    await_that("the pod without a volume is ready", || {
+        let pods = cluster.pods("etcd");
+        let is_new = pods.len() == 3 && pods[0]["metadata"]["uid"] != pod["metadata"]["uid"];
+        is_new && container_status(&pods[0])["ready"] == true
+    });
+    let after = await_members(cluster, 3);
+    assert_ne!(after[0], ids[0]);
+    assert_eq!(after[1..], ids[1..]);
+}

@@ -1,0 +1,88 @@
+//! The default values, beginning with the members of `deploy/kubernetes/statefulset.yaml`.
+
+use super::{await_members, containers, deploy, exec, exec_in, lose_volume, upgrade};
+use crate::containers::cluster::{Cluster, await_that, container_status, with_cluster};
+
+#[test]
+fn a_release_takes_over_the_manifest_and_only_helm_changes_its_members() {
+    with_cluster(|cluster| {
+        cluster.control_plane.apply("statefulset.yaml");
+        cluster.await_rollout(3);
+        exec(cluster, "etcdctl put name joe");
+        lose_volume(cluster);
+        let ids = await_name(cluster, 3, "joe");
+
+        // With `--force-conflicts` instead, kubectl would still own the size and the image, and upgrades would fail.
+        assert!(deploy(cluster, "install", &["--take-ownership", "--server-side=false"]));
+        assert_eq!(await_name(cluster, 3, "joe"), ids);
+
+        let before = containers(cluster);
+        let secrets = ["server", "peer", "client"].map(|role| format!("tls.existingSecrets.{role}={role}"));
+        let tls = format!("tls.enabled=true,{}", secrets.join(","));
+        assert!(!upgrade(cluster, &tls));
+        assert_eq!(containers(cluster), before);
+
+        // Scaling back undoes each `kubectl scale`.
+        scale(cluster, 0);
+        scale(cluster, 3);
+        assert_eq!(await_name(cluster, 3, "joe"), ids);
+
+        scale(cluster, 1);
+        assert_refused(cluster, "upgrade", "replicaCount=1", "no majority");
+        scale(cluster, 3);
+        assert_eq!(await_name(cluster, 3, "joe"), ids);
+
+        scale(cluster, 5);
+        await_that("the pods that are not members have exited", || {
+            cluster.pods("etcd")[3..].iter().all(|pod| container_status(pod)["restartCount"].as_u64() > Some(0))
+        });
+        scale(cluster, 3);
+        assert_eq!(await_name(cluster, 3, "joe"), ids);
+
+        // The volumes outlive the release.
+        assert!(cluster.helm(&["uninstall", "etcd"]));
+        await_that("the pods are gone", || cluster.pods("etcd").is_empty());
+        for (setting, reason) in [(tls.as_str(), "changes peer URLs"), ("replicaCount=1", "no majority")] {
+            assert_refused(cluster, "install", setting, reason);
+            assert!(cluster.helm(&["uninstall", "etcd"]));
+        }
+        assert!(deploy(cluster, "install", &[]));
+        assert_eq!(await_name(cluster, 3, "joe"), ids);
+
+        // After a shrink, two volumes hold removed members with an old value.
+        assert!(upgrade(cluster, "replicaCount=1"));
+        assert_eq!(await_name(cluster, 1, "joe"), ids[..1]);
+        exec(cluster, "etcdctl put name kim");
+        assert!(cluster.helm(&["rollback", "etcd"]));
+        let grown = await_name(cluster, 3, "kim");
+        assert_eq!(grown[0], ids[0]);
+        assert!(grown[1..].iter().all(|id| !ids.contains(id)), "{grown:?} has a removed id of {ids:?}");
+    });
+}
+
+/// Like [`await_members`], and checks that each member has this value of the key `name`.
+#[track_caller]
+fn await_name(cluster: &Cluster, size: usize, value: &str) -> Vec<u64> {
+    let ids = await_members(cluster, size);
+    for pod in cluster.pods("etcd") {
+        assert_eq!(exec_in(cluster, &pod, "etcdctl get name --command-timeout=30s"), format!("name\n{value}\n"));
+    }
+    ids
+}
+
+#[track_caller]
+fn scale(cluster: &Cluster, size: usize) {
+    cluster.control_plane.kubectl(&["scale", "statefulset/etcd", &format!("--replicas={size}")]);
+    await_that(&format!("{size} pods exist"), || cluster.pods("etcd").len() == size);
+}
+
+/// Checks that Helm fails without a change of the pods, and that the log of the hook has the reason.
+#[track_caller]
+fn assert_refused(cluster: &Cluster, verb: &str, setting: &str, reason: &str) {
+    let deployed = || cluster.control_plane.get("statefulsets")["items"][0]["spec"].clone();
+    let before = deployed();
+    assert!(!deploy(cluster, verb, &["--set", setting]), "{setting} is accepted");
+    assert_eq!(deployed(), before);
+    let hooks: String = cluster.pods("etcdctl").iter().map(|pod| container_status(pod)["state"].to_string()).collect();
+    assert!(hooks.contains(reason), "{hooks}");
+}
