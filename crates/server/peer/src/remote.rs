@@ -65,6 +65,8 @@ pub(super) struct Remote {
     /// Queues of the streams that the remote has dialled.
     msgapp: Mutex<Option<Outbox>>,
     message: Mutex<Option<Outbox>>,
+    /// Replaced streams stay open and idle. A member and its copy would otherwise take turns, and each miss entries.
+    replaced: Mutex<Vec<Outbox>>,
     /// When the last such stream ended, or else when this link was created.
     pub detached_at: Mutex<Instant>,
     pipeline: Outbox,
@@ -132,6 +134,7 @@ impl Remote {
         let remote = Remote {
             id,
             urls: Mutex::new(Urls { all: urls, next: 0 }),
+            replaced: Mutex::default(),
             msgapp: Mutex::new(None),
             message: Mutex::new(None),
             detached_at: Mutex::new(Instant::now()),
@@ -251,12 +254,15 @@ impl Remote {
     /// Creates the queue of a stream that the peer has just opened, replacing that of an earlier stream of this kind.
     /// `respects_bound_term` says whether the peer respects the term of [bound](is_bound) proposals.
     ///
-    /// Nothing else keeps the sending end, so the stream ends when it is detached. A learner never campaigns, and may learn
+    /// Nothing else keeps the sending end, so [`Remote::stop`] ends the stream. A learner never campaigns, and may learn
     /// of its removal only when it dials again.
     pub fn attach(&self, kind: StreamKind, respects_bound_term: bool) -> Inbox {
         let (mut outbox, inbox) = queue(STREAM_QUEUE_MAX);
         outbox.respects_bound_term = respects_bound_term;
-        *self.slot(kind).lock() = Some(outbox);
+        let earlier = self.slot(kind).lock().replace(outbox);
+        let mut replaced = self.replaced.lock();
+        replaced.extend(earlier);
+        replaced.retain(|outbox| !outbox.is_closed());
         inbox
     }
 
@@ -400,6 +406,7 @@ impl Remote {
         for kind in StreamKind::ALL {
             *self.slot(kind).lock() = None;
         }
+        self.replaced.lock().clear();
         self.idle_connections.lock().clear();
     }
 }

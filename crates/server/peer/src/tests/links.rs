@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use futures_util::FutureExt;
 use member::ids::Term;
 use raft::SnapshotOutcome;
 
@@ -221,4 +222,17 @@ async fn the_link_to_a_removed_member_is_stopped() {
     two.expect(Event::Unreachable(1)).await;
     assert!(one.peers.transport.member(MemberId(2)).is_none());
     assert!(one.peers.active_since(MemberId(2)).is_none());
+}
+
+#[tokio::test]
+async fn a_replaced_stream_ends_only_when_its_peer_is_removed() {
+    let (one, two) = (node(1).await, node(2).await);
+    one.set_peers(&[&two]);
+    let remote = one.peers.transport.member(MemberId(2)).unwrap();
+    let mut inboxes = [(); 2].map(|()| remote.attach(StreamKind::Message, false));
+    assert_eq!(inboxes[0].next().now_or_never(), None);
+    one.set_peers(&[]);
+    for inbox in &mut inboxes {
+        assert_eq!(inbox.next().now_or_never(), Some(None));
+    }
 }
