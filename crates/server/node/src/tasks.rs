@@ -23,7 +23,7 @@ pub use cluster_version::maintain_version;
 pub use compactor::{Retention, auto_compact};
 pub use history::confirm_history;
 pub use inherited_keys::compare_inherited_keys;
-pub use initial_auth::enable_initial_auth;
+pub use initial_auth::{enable_initial_auth, is_pending as is_initial_auth_pending};
 pub use leaderless::{report_awaited, report_missing_leader};
 pub use member_lists::compare_member_lists;
 pub use replacements::complete_replacements;

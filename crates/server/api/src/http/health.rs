@@ -50,7 +50,12 @@ pub(super) async fn read(handle: &Handle) -> Result<(), Error> {
         _ if handle.is_leaving() => Err(Error::Other("this member is being removed".to_owned())),
         None | Some(Unavailable::DiskFull) => handle.linearizable().await,
         Some(outage) => Err(outage.into()),
+    }?;
+    // Only the metrics port is open then. A rolling restart must not go on to the next member.
+    if node::tasks::is_initial_auth_pending(handle) {
+        return Err(Error::Other("authentication is not enabled yet; see the log".to_owned()));
     }
+    Ok(())
 }
 
 fn alarm_reason(alarms: &Alarms, excluded: &[String]) -> Option<String> {

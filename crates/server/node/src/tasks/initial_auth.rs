@@ -45,8 +45,8 @@ async fn propose(handle: &Handle, mut step: InternalRaftRequest) -> Result<(), E
         if let Some(user) = &mut step.auth_user_add {
             user.hashed_password = passwords.hash(&flow, password).await?;
             user.options = Some(UserAddOptions { no_password: false });
-        } else if step.auth_enable.is_some() {
-            // The operator would be locked out.
+        } else if step.auth_user_grant_role.is_some() || step.auth_enable.is_some() {
+            // The operator would be locked out, and whoever has created that user would be let in.
             let hash = handle.with_auth(|auth| auth.user(ROOT).map(|root| root.password.clone()));
             if !passwords.verify(&flow, ROOT, password, hash).await? {
                 return Err(Error::Other(OTHER_PASSWORD.to_owned()));
@@ -58,7 +58,7 @@ async fn propose(handle: &Handle, mut step: InternalRaftRequest) -> Result<(), E
 
 /// Whether authentication has yet to be enabled. If it is disabled before any member is published, that is the state of
 /// a backup, and no decision about this cluster.
-pub(super) fn is_pending(handle: &Handle) -> bool {
+pub fn is_pending(handle: &Handle) -> bool {
     let view = handle.view();
     let is_new = || view.roster().members().all(|member| member.client_urls.is_empty());
     handle.settings().initial_auth && view.auth().enabled().is_none_or(|is_enabled| !is_enabled && is_new())

@@ -1,6 +1,6 @@
 //! `--initial-root-password-file` and `ETCDCTL_PASSWORD_FILE`
 
-use testkit::{Cluster, ELECTIONS, Member, command, ours};
+use testkit::{Cluster, Member, command, http1, ours};
 
 fn put(member: &Member, user: &str) -> String {
     let mut etcdctl = command::new(ours("etcdctl"));
@@ -12,7 +12,7 @@ fn put(member: &Member, user: &str) -> String {
 
 #[tokio::test]
 async fn no_request_precedes_authentication_and_only_the_first_password_counts() {
-    let mut cluster = Cluster::plan("root-password", 3, &ELECTIONS);
+    let mut cluster = Cluster::plan("root-password", 3, &[]);
     let file = cluster.directory.join("password");
     for member in &mut cluster.members {
         member.flags(&["--bcrypt-cost=4", "--initial-root-password-file", file.to_str().unwrap()]);
@@ -36,14 +36,17 @@ async fn no_request_precedes_authentication_and_only_the_first_password_counts()
 #[tokio::test]
 async fn an_existing_root_without_that_password_is_not_locked_out() {
     let mut cluster = Cluster::start("root-exists", 1, &["--bcrypt-cost=4"]).await;
+    let metrics = cluster.ports.port(2);
     let (file, member) = (cluster.directory.join("password"), &mut cluster.members[0]);
     let add = ["--endpoints", &member.endpoint(), "--command-timeout=40s", "user", "add", "root", "--no-password"];
     command::succeed(command::new(ours("etcdctl")).args(add), b"");
     member.terminate().await;
     std::fs::write(&file, "secret").unwrap();
+    member.flags(&[&format!("--listen-metrics-urls=http://127.0.0.1:{metrics}")]);
     member.flags(&[&format!("--initial-root-password-file={}", file.display())]);
     member.start();
     member.logged("the user root exists without the password").await;
+    assert_eq!(http1::get(metrics, "/readyz").await.status, 503);
     member.terminate().await;
     member.arguments.pop();
     member.start();
