@@ -9,11 +9,11 @@
 {{- fail "a directory as backup.location needs a shared volume in extraVolumes and extraVolumeMounts" }}
 {{- end }}
 {{- range .Values.extraEnvVars }}
-{{- if regexMatch "^ETCD_(NAME|DATA_DIR|.*_URLS|INITIAL_CLUSTER|AUTO_COMPACTION_RETENTION|AUTO_REJOIN|STRICT_FIRST_START)$" .name }}
+{{- if regexMatch "^ETCD_(NAME|DATA_DIR|.*_URLS|INITIAL_CLUSTER|AUTO_COMPACTION_RETENTION|AUTO_REJOIN|.*_LEARNERS|REMOVAL_DELAY|STRICT_FIRST_START)$" .name }}
 {{- fail (printf "remove %s from extraEnvVars, because the chart sets it" .name) }}
 {{- end }}
 {{- end }}
-{{- range $label, $_ := pick (.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+{{- range $label, $_ := pick (merge dict (.Values.podLabels | default dict) (.Values.jobs.podLabels | default dict)) "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
 {{- fail (printf "podLabels must not set %s, which selects the members" $label) }}
 {{- end }}
 

@@ -212,6 +212,11 @@ pub async fn removed(
         else => std::future::pending().await,
     };
     let _ = tokio::time::timeout(RECORD_TIMEOUT, with_marker(&disk, removal::record)).await;
+    if handle.is_leaving() {
+        // A report can overtake the entry, for which the request that removes this member still waits.
+        let applied = changes.wait_for(|_| handle.view().applied() >= handle.status().commit);
+        drop(tokio::time::timeout(handle.settings().request_timeout, applied).await);
+    }
     let mistake = reporters
         .as_ref()
         .map(|_| "if that peer was started with --force-new-cluster by mistake, stop it and start this member again");

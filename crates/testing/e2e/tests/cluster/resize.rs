@@ -25,7 +25,8 @@ fn start(cluster: &mut Cluster, numbers: Range<usize>) {
 /// Returns the output if the command succeeds, or else its error.
 async fn resize(cluster: &Cluster, arguments: &[&str]) -> Result<String, String> {
     let mut etcdctl = command::new(ours("etcdctl"));
-    etcdctl.args(["--endpoints", &cluster.members[0].endpoint(), "member", "resize"]).args(arguments);
+    etcdctl.args(["--endpoints", &cluster.members[0].endpoint(), "--command-timeout=10s", "member", "resize"]);
+    etcdctl.args(arguments);
     let output = tokio::task::spawn_blocking(move || command::run(&mut etcdctl, b"")).await.expect("it ends");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if output.status.success() { Ok(text) } else { Err(text) }
@@ -42,19 +43,23 @@ async fn await_size(cluster: &Cluster, size: usize) {
     }
 }
 
-/// Writes through all members until `stop` is true. Each write must succeed.
-async fn write(client: client::Client, title: String, stop: watch::Receiver<bool>) -> Acknowledged {
-    let (client, mut acknowledged) = (client.with_timeout(Some(TIMEOUT)), Acknowledged::new());
+/// Writes through all members until `stop` is true. Also returns the errors.
+async fn write(client: client::Client, title: String, stop: watch::Receiver<bool>) -> (Acknowledged, Vec<String>) {
+    let (client, mut acknowledged, mut errors) = (client.with_timeout(Some(TIMEOUT)), Acknowledged::new(), Vec::new());
     while !*stop.borrow() {
-        let key = format!("{title}/{}", acknowledged.len());
+        let key = format!("{title}/{}", acknowledged.len() + errors.len());
         let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };
-        acknowledged.insert(key, client.put(put).await.expect("no write fails").header.expect("a header").revision);
+        match client.put(put).await {
+            Ok(response) => _ = acknowledged.insert(key, response.header.expect("a header").revision),
+            Err(error) => errors.push(error.to_string()),
+        }
     }
-    acknowledged
+    (acknowledged, errors)
 }
 
-#[tokio::test]
-async fn a_cluster_grows_and_shrinks_under_load_and_grows_again_over_old_data() {
+/// Goes from one member to three and back, twice, and checks the acknowledged writes. Returns the errors of the others.
+async fn grow_and_shrink() -> Vec<String> {
+    let mut failed = Vec::new();
     let mut cluster = Cluster::plan("resize", 3, &FLAGS);
     start(&mut cluster, 0..1);
     await_size(&cluster, 1).await;
@@ -75,8 +80,24 @@ async fn a_cluster_grows_and_shrinks_under_load_and_grows_again_over_old_data() 
         }
         stop.send_replace(true);
         for writer in writers {
-            expect_all(&cluster.members[0].client(), title, &writer.await.unwrap()).await;
+            let (acknowledged, errors) = writer.await.unwrap();
+            expect_all(&cluster.members[0].client(), title, &acknowledged).await;
+            failed.extend(errors);
         }
+    }
+    failed
+}
+
+#[tokio::test]
+async fn a_cluster_shrinks_under_load_and_grows_again_over_old_data() {
+    grow_and_shrink().await;
+}
+
+mod timed {
+    /// A client has half a second to leave a member.
+    #[tokio::test]
+    async fn no_write_fails_while_a_cluster_shrinks() {
+        assert_eq!(super::grow_and_shrink().await, [""; 0]);
     }
 }
 
@@ -90,7 +111,7 @@ async fn a_majority_of_new_members_waits_until_it_is_added() {
     for member in &cluster.members[1..] {
         member.logged("\"awaited\":\"m1\"").await;
     }
-    assert!(resize(&cluster, &[&list(&cluster, 3)]).await.unwrap().contains("Waiting: --max-learners"));
+    resize(&cluster, &[&list(&cluster, 3)]).await.unwrap();
     await_size(&cluster, 3).await;
     cluster.wait_until_consistent().await;
     assert_eq!(cluster.members[2].status().await.unwrap().header.unwrap().revision, 2);

@@ -35,8 +35,8 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Adds or removes members, one at a time, until the cluster has those of a list
 
 The list has the form of --initial-cluster. New members are added as learners; start them with this list, and
-with --auto-rejoin and --initial-cluster-state=existing. A voter is removed only if all that remain are running. The
-command can be interrupted and repeated.
+with --strict-first-start, --auto-rejoin and --auto-promote-learners, which all members need. A voter is removed only if
+all that remain are running. The command can be interrupted and repeated.
 
 --previous is for tools that run the command before each deployment. Only members in that file are removed, and nothing
 is done if it does not exist. A deployment may be the repair of a cluster, so one that does not answer causes only a
@@ -76,7 +76,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             out::warning(&format!("{cause}; if a member is missing when the cluster is back, deploy again"));
             Ok(())
         }
-        client => resize(matches, client?, &wanted, Some(&previous)).await,
+        Err(failure) => Err(failure.because(&format!("cannot change the members from the previous list in {path}"))),
+        Ok(client) => resize(matches, client, &wanted, Some(&previous)).await,
     }
 }
 
@@ -95,9 +96,7 @@ async fn connect(matches: &ArgMatches) -> Result<Client> {
         session.log_in(&session.client).await?;
         members(&session.timed()).await.map_err(Failure::from)
     };
-    listed
-        .await
-        .map_err(|failure| failure.because("nothing is changed, because no majority has listed the members"))?;
+    listed.await.map_err(|failure| failure.because("no majority has listed the members"))?;
     Ok(session.timed())
 }
 
@@ -193,7 +192,7 @@ async fn remove_voter(client: &Client, leaving: &[&Member], heir: &Member) -> st
             if status.leader == member.id {
                 own.move_leader(heir.id).await.map_err(|error| Waiting::after(&error))?;
             }
-            // That takes its --removal-delay, which is not known here.
+            // That takes its --removal-delay, which is not known here. The keepalive notices a member that hangs.
             remove(&own.with_timeout(None), member).await
         }
         _ => remove(client, member).await,
