@@ -170,6 +170,8 @@ pub struct Config {
     pub warning_apply_duration: Duration,
     /// The read and write timeouts of peer connections.
     pub raft_timeouts: (Duration, Duration),
+    /// The memory from which buffers are sized. `None` means the limit of the container, if there is one.
+    pub memory_limit_bytes: Option<u64>,
     /// Keep the memory of the process out of swap space.
     pub memory_mlock: bool,
     /// Run raft's pre-vote phase before an election.

@@ -244,6 +244,7 @@ pub const FLAGS: &[Flag] = &[
     ignored(NO_FILES, Member, "max-snapshots", Uint, "5", "Maximum number of snapshot files to retain (0 is unlimited). Deprecated.")
         .deprecated("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
     ignored(NO_FILES, Member, "max-wals", Uint, "5", "Maximum number of wal files to retain (0 is unlimited)."),
+    works(Member, "memory-limit-bytes", Uint, "0", "The memory from which the member sizes its buffers (0 means the limit of its container, if there is one)."),
     works(Member, "memory-mlock", Bool, "false", "Enable to enforce etcd pages to stay in RAM.")
         .alias(&["experimental-memory-mlock"]),
     works(Member, "quota-backend-bytes", Int, "0", "Raise alarms when backend size exceeds the given quota (0 means 2 GiB, and a negative value means no quota)."),

@@ -22,6 +22,8 @@ const KEEPALIVE_DEFAULT: (Duration, Duration) = (Duration::from_secs(2 * 60 * 60
 const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// A larger `--max-request-bytes` is accepted with a warning.
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
+/// The smallest `--memory-limit-bytes`.
+const MEMORY_LIMIT_BYTES_MIN: u64 = 128 * 1024 * 1024;
 
 impl Config {
     /// Reads and validates the values. Key files are read with `read`. Warnings are added to `records`.
@@ -112,6 +114,7 @@ impl Config {
                 values.duration("raft-read-timeout").max(RAFT_TIMEOUT_MIN),
                 values.duration("raft-write-timeout").max(RAFT_TIMEOUT_MIN),
             ),
+            memory_limit_bytes: Some(values.uint("memory-limit-bytes")).filter(|bytes| *bytes > 0),
             memory_mlock: values.boolean("memory-mlock"),
             leader_priority: u32::try_from(values.int("leader-priority"))
                 .map_err(|_| format!("--leader-priority must be between 0 and {}", u32::MAX))?,
@@ -185,6 +188,9 @@ impl Config {
         }
         if self.max_request_bytes == 0 {
             return Err("--max-request-bytes must be >0".to_owned());
+        }
+        if self.memory_limit_bytes.is_some_and(|bytes| bytes < MEMORY_LIMIT_BYTES_MIN) {
+            return Err(format!("--memory-limit-bytes must be 0 or at least {MEMORY_LIMIT_BYTES_MIN} (128 MiB)"));
         }
         if self.audit_log.as_ref().is_some_and(|path| self.log_targets.files.contains(path)) {
             return Err("--audit-log needs a file of its own, but it is also in --log-outputs".to_owned());
