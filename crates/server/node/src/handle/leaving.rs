@@ -2,16 +2,17 @@
 //!
 //! A removed member receives no more entries. It cannot tell a client whether a write in flight was committed, so the
 //! client cannot repeat that write. The member therefore fails its probes until load balancers have dropped it. Then it
-//! ends its connections gracefully, and closes new ones.
+//! ends its connections gracefully, closes new ones, and waits for the writes in flight.
 
 use super::{Departure, Handle};
 use member::ids::MemberId;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::MutexGuard;
 
-/// The time for clients to see the GOAWAY, and to finish their calls. Connections with watches stay open, so their end
-/// cannot be awaited.
+/// The time for clients to see the GOAWAY. Connections with watches stay open, so their end cannot be awaited.
 const GRACE: Duration = Duration::from_millis(500);
+/// The interval at which the writes in flight are checked. A notification would be a cost for every write.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Keeps clients away. If the removal fails or is cancelled, they may return.
 pub(super) struct Leaving<'a> {
@@ -37,6 +38,10 @@ impl Handle {
         for (departure, time) in [(Departure::Announced, self.settings().removal_delay), (Departure::Closing, GRACE)] {
             self.0.departure.send_replace(departure);
             tokio::time::sleep(time).await;
+        }
+        let deadline = Instant::now() + self.settings().request_timeout;
+        while (self.0.waiters.proposals.has_callers() || self.shares().writes.used() > 0) && Instant::now() < deadline {
+            tokio::time::sleep(DRAIN_INTERVAL).await;
         }
         Some(leaving)
     }

@@ -62,6 +62,11 @@ impl Waiters {
         true
     }
 
+    /// Whether any caller waits for a result.
+    pub fn has_callers(&self) -> bool {
+        self.shards.iter().any(|shard| shard.lock().values().any(|waiter| waiter.sender.is_some()))
+    }
+
     /// Whether the client of this proposal has gone.
     pub fn is_abandoned(&self, id: u64) -> bool {
         self.has_abandoned[id as usize % SHARDS].load(Ordering::Relaxed)
