@@ -23,6 +23,8 @@ tests:
       - { series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a"}', values: 1296000x30 }
       - { series: 'quorate_audit_lines_lost_total{job="etcd", instance="a"}', values: 7x30 }
       - { series: 'quorate_peer_other_histories{job="etcd", instance="a"}', values: 0x30 }
+      - { series: 'quorate_index_memory_bytes{job="etcd", instance="a"}', values: 30x30 }
+      - { series: 'quorate_memory_limit_bytes{job="etcd", instance="a"}', values: 0x30 }
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
         eval_time: 30m
@@ -48,6 +50,8 @@ tests:
       - { series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a"}', values: 1209600x30 }
       - { series: 'quorate_audit_lines_lost_total{job="etcd", instance="a"}', values: 0x9 1x20 }
       - { series: 'quorate_peer_other_histories{job="etcd", instance="a"}', values: 1x30 }
+      - { series: 'quorate_index_memory_bytes{job="etcd", instance="a"}', values: 30x30 }
+      - { series: 'quorate_memory_limit_bytes{job="etcd", instance="a"}', values: 100x30 }
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 15m
@@ -57,6 +61,7 @@ tests:
           - { labels: '{alertname="EtcdAlarm", severity="critical"}', value: 1 }
           - { labels: '{alertname="EtcdOtherHistory", severity="critical"}', value: 1 }
           - { labels: '{alertname="EtcdQuotaNearlyUsed", severity="warning"}', value: 1 }
+          - { labels: '{alertname="EtcdIndexMemoryHigh", severity="warning"}', value: 1 }
           - { labels: '{alertname="EtcdDiskSlow", severity="warning"}', value: 1 }
           - { labels: '{alertname="EtcdDiskFull", severity="critical"}', value: 1 }
           - { labels: '{alertname="EtcdFileDescriptorsNearlyUsed", severity="warning"}', value: 1 }

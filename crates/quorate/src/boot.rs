@@ -22,7 +22,7 @@ mod repair_log;
 mod restored;
 #[cfg(test)]
 mod tests;
-mod tuning;
+pub(crate) mod tuning;
 pub mod v2_keys;
 mod wal_dir;
 mod wal_path;

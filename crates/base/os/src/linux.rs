@@ -1,8 +1,10 @@
 //! The calls and files that only Linux has. `portable.rs` has a fallback for each.
 
+mod cgroup;
 mod routes;
 mod usage;
 
+pub use cgroup::memory_limit;
 pub use routes::{default_address, is_routing_table};
 pub use usage::usage;
 

@@ -26,6 +26,10 @@ pub fn read_to_vec(_file: &File, _offset: u64, _len: usize, _out: &mut Vec<u8>, 
 
 pub fn prefetch(_file: &File, _offset: u64, _len: NonZeroU64) {}
 
+pub fn memory_limit() -> Option<u64> {
+    None
+}
+
 pub fn is_on_local_disk(_file: &File) -> bool {
     false
 }

@@ -78,8 +78,6 @@ pub struct Settings {
     pub inline_events: usize,
     /// Event bytes in flight to all streams: see [`limits::WATCH_TOTAL_BYTES_MAX`].
     pub total_bytes: usize,
-    /// The memory of all watchers: see [`limits::WATCHER_BYTES_MAX`].
-    pub watcher_bytes: usize,
 }
 
 impl Settings {
@@ -93,7 +91,6 @@ impl Settings {
             inline_bytes: limits::WATCH_INLINE_BYTES_MAX,
             inline_events: limits::WATCH_INLINE_EVENTS_MAX,
             total_bytes: limits::WATCH_TOTAL_BYTES_MAX,
-            watcher_bytes: limits::WATCHER_BYTES_MAX,
         }
     }
 }
@@ -145,8 +142,6 @@ pub struct Hub<D: Disk> {
     sources: Vec<Source<D>>,
     /// Event bytes in flight to all streams.
     in_flight_bytes: usize,
-    /// The memory of all watchers.
-    watcher_bytes: usize,
     events: u64,
     /// Slices of history that ended at a limit.
     partial_slices: u64,
@@ -225,7 +220,6 @@ impl<D: Disk> Hub<D> {
             open_batches: BTreeMap::new(),
             sources: Vec::new(),
             in_flight_bytes: 0,
-            watcher_bytes: 0,
             events: 0,
             partial_slices: 0,
         }
@@ -276,6 +270,22 @@ impl<D: Disk> Hub<D> {
     /// Creates a watch. The client receives a response with `created` set. `caller` is an error if the token of the
     /// stream is invalid.
     pub fn create_as(&mut self, stream: StreamId, request: &WatchCreateRequest, caller: Result<Caller, Refusal>) {
+        self.create_if(stream, request, caller, |_| true);
+    }
+
+    /// The approximate memory of the watchers of a stream.
+    pub fn watcher_bytes(&self, stream: StreamId) -> usize {
+        self.streams.get(&stream).map_or(0, |stream| stream.watcher_bytes)
+    }
+
+    /// [`Hub::create_as`], if `admit` accepts the resulting [`Hub::watcher_bytes`].
+    pub fn create_if(
+        &mut self,
+        stream: StreamId,
+        request: &WatchCreateRequest,
+        caller: Result<Caller, Refusal>,
+        admit: impl FnOnce(usize) -> bool,
+    ) {
         let Some(state) = self.streams.get_mut(&stream) else { return };
         // The checks have the same order as in etcd since 3.6.
         if request.start_revision < 0 {
@@ -321,15 +331,12 @@ impl<D: Disk> Hub<D> {
             sent_since_progress: false,
         };
         let state = self.streams.get_mut(&stream).expect("it was found above");
-        let (bytes, bytes_max) = (watcher.size_bytes(), self.settings.watcher_bytes);
-        let is_small = state.watcher_bytes + bytes <= limits::WATCHER_SHARE_BYTES;
-        let reserve = if is_small { bytes_max / limits::WATCHER_RESERVE_DIVISOR } else { 0 };
-        if self.watcher_bytes + bytes > bytes_max + reserve || state.watcher_bytes + bytes > bytes_max / 2 {
+        let bytes = watcher.size_bytes();
+        if !admit(state.watcher_bytes + bytes) {
             return self.refuse(stream, REASON_TOO_MANY);
         }
         state.watchers += 1;
         state.watcher_bytes += bytes;
-        self.watcher_bytes += bytes;
         if let Some(due) = progress_due {
             self.progress_timers.insert((due, id));
         }
@@ -545,7 +552,6 @@ impl<D: Disk> Hub<D> {
     /// Removes all state of a watcher. Returns false if it does not exist.
     fn remove_watcher(&mut self, id: WatcherId) -> bool {
         let Some(watcher) = self.watchers.remove(&id) else { return false };
-        self.watcher_bytes -= watcher.size_bytes();
         if let Some(state) = self.streams.get_mut(&id.0) {
             state.watchers -= 1;
             state.watcher_bytes -= watcher.size_bytes();

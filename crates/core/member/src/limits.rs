@@ -1,4 +1,6 @@
 //! The limits of a member. Every queue, batch and retry should have one here.
+//!
+//! Under a memory limit, the runtime lowers the byte limits of the queues of entries by one factor.
 
 use std::time::Duration;
 
@@ -99,15 +101,6 @@ pub const WATCH_SHARE_BYTES: usize = 128 << 10;
 
 /// Event bytes in a watch response that is always built in memory.
 pub const WATCH_INLINE_BYTES_MIN: usize = 4 << 10;
-
-/// The memory of all watchers, which is enough for two million. One stream may use half of it.
-pub const WATCHER_BYTES_MAX: usize = 1 << 30;
-
-/// The reserve beyond [`WATCHER_BYTES_MAX`] is that limit divided by this.
-pub const WATCHER_RESERVE_DIVISOR: usize = 16;
-
-/// A stream may use the reserve while its watchers take at most this much.
-pub const WATCHER_SHARE_BYTES: usize = 64 << 10;
 
 /// Published Views that are queued for Hub with their events. Beyond this Hub receives only the newest View, and
 /// watches read history. The limit is low because each View keeps a version of the key tree alive.

@@ -415,6 +415,13 @@ impl<D: Disk> View<D> {
         self.inner.size_bytes
     }
 
+    /// The estimated memory of the index of the keys and their history.
+    pub fn index_bytes(&self) -> usize {
+        let Log { sealed, active, .. } = &self.inner.log;
+        let sealed_bytes: usize = sealed.iter().map(|segment| segment.index.memory_bytes()).sum();
+        self.inner.state.keys.memory_bytes() + sealed_bytes + active.index.memory_bytes()
+    }
+
     /// Live bytes of the revision log. Compacted records are included until a sweep has counted them.
     pub fn size_in_use_bytes(&self) -> u64 {
         self.inner.size_in_use_bytes

@@ -43,6 +43,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         divergence::keys,
         space::alarms,
         space::quota,
+        space::index_memory,
         space::compaction,
         repairs::possible_losses,
         repairs::recent,

@@ -91,6 +91,8 @@ fn read_state(observation: &mut Observation, sample: &Sample<'_>) {
         "etcd_mvcc_db_total_size_in_bytes" => observation.size_bytes = value as u64,
         "etcd_mvcc_db_total_size_in_use_in_bytes" => observation.size_in_use_bytes = value as u64,
         "etcd_server_quota_backend_bytes" => observation.quota_bytes = value as u64,
+        "quorate_memory_limit_bytes" => observation.memory_limit_bytes = value as u64,
+        "quorate_index_memory_bytes" => observation.index_bytes = value as u64,
         "etcd_debugging_server_alarms" if value > 0.0 => {
             let kind = AlarmType::from_str_name(&sample.label("alarm_type"));
             let member_id = sample.id("server_id");

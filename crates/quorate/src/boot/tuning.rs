@@ -1,6 +1,7 @@
-//! Derives the parameters of raft, Core and Store from the flags.
+//! Derives the parameters of raft, Core, Store and the memory from the flags.
 
 use config::Config;
+use fair::memory::{ENTRIES, Size};
 use member::log::Identity;
 use std::time::Duration;
 
@@ -8,6 +9,17 @@ use std::time::Duration;
 const RESIDENT_BYTES: usize = 8 << 20;
 /// The size of a segment of the revision log.
 pub const STORE_SEGMENT_BYTES: u64 = 64 << 20;
+
+/// Sizes the shares of memory. They belong to the process, so its first member decides.
+pub fn divide_memory(config: &Config) {
+    let limit_bytes = config.memory_limit_bytes.or_else(os::memory_limit);
+    let applied = Size { limit_bytes, request_bytes: config.max_request_bytes }.apply();
+    if applied.limit_bytes != limit_bytes {
+        tracing::warn!("the memory limit is ignored, because an earlier member of this process has sized the buffers");
+    } else if let Some(bytes) = limit_bytes {
+        tracing::info!("memory-limit-bytes" = bytes, "sized the buffers for a memory limit");
+    }
+}
 
 /// The configuration of Core and raft. One tick is one heartbeat interval.
 pub fn core_config(config: &Config, identity: Identity, request_timeout: Duration, seed: u64) -> member::core::Config {
@@ -22,6 +34,13 @@ pub fn core_config(config: &Config, identity: Identity, request_timeout: Duratio
     }
     core.torn_tail_timeout = config.torn_tail_timeout;
     core.checks_changes = config.strict_reconfig_check;
+    for bytes in [&mut core.raft.inflight_bytes_max, &mut core.raft.uncommitted_bytes_max, &mut core.bounds.held_bytes]
+    {
+        *bytes = ENTRIES.scale(*bytes);
+    }
+    for bytes in [&mut core.backlog_bytes_max, &mut core.bounds.tail_bytes] {
+        *bytes = ENTRIES.scale(*bytes as usize) as u64;
+    }
     core
 }
 

@@ -74,6 +74,7 @@ async fn run_member(
     held: &mut ReleasedLast,
 ) -> Result<(), StartError> {
     host.begin(config);
+    boot::tuning::divide_memory(config);
     // Check the data directory first, because certificates may be generated in it.
     unless_damaged(boot::check_directory(config))?;
     if config.auto_rejoin {

@@ -13,6 +13,10 @@ const USER_BYTES_MAX: usize = 64;
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
+tokio::task_local! {
+    static CURRENT: Flow;
+}
+
 /// The requests of one user on one connection. Cheap to clone.
 ///
 /// Capacity is shared between groups first, and then between the flows of a group. The group is the user or, without
@@ -37,6 +41,16 @@ impl Flow {
     fn of(connection: u64, address: Option<IpAddr>, user: &str) -> Flow {
         let group = HASHER.hash_one((user, address.filter(|_| user.is_empty()).map(network)));
         Flow(Arc::new(Origin { group, connection, address, user: user.to_owned() }))
+    }
+
+    /// Runs `work` with this flow as [`Flow::current`]. HTTP bodies have no other way to learn their connection.
+    pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+        CURRENT.scope(self, work)
+    }
+
+    /// The flow of the enclosing [`Flow::scope`], or else that of a new connection.
+    pub fn current() -> Flow {
+        CURRENT.try_with(Flow::clone).unwrap_or_default()
     }
 
     /// The flow of `user` on the same connection. An empty name stands for nobody.

@@ -17,7 +17,7 @@ const KEPT_FOR: Duration = Duration::from_secs(10 * 60);
 static DELAYED: LazyLock<IntCounterVec> = LazyLock::new(|| {
     REGISTRY.counters(
         "quorate_delayed_requests_total",
-        "How often a request has waited for its share of a resource, by the client's address.",
+        "How often a request has waited for its share of a resource or was refused it, by the client's address.",
         &["client", "resource"],
     )
 });

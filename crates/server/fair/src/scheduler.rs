@@ -3,8 +3,11 @@
 //! A grant cannot be taken back, so a fair order alone would leave a new client waiting for those that hold everything.
 //! A second capacity is therefore reserved for the cheap requests of flows that hold little.
 
+mod holding;
 #[cfg(test)]
 mod tests;
+
+pub use holding::{EXEMPT_BYTES, Holding};
 
 use crate::flow::Flow;
 use crate::metrics::Delays;
@@ -18,6 +21,12 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
+
+/// A flow must leave this multiple of what it holds free in the reserve, so its end goes to those that hold least.
+const FREE_FACTOR: usize = 8;
+/// A refused group is in the backlogs for this long, and so many groups are.
+const REFUSALS_SHOWN_FOR: Duration = Duration::from_secs(10);
+const REFUSED_GROUPS_MAX: usize = 64;
 
 /// The capacity of a [`Scheduler`], in the unit of its costs.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,7 +48,7 @@ pub struct Limits {
 #[derive(Clone)]
 pub struct Scheduler(Arc<Mutex<State>>);
 
-/// The requests of one flow that wait for a resource.
+/// The requests of one flow that wait for a resource, or were recently refused it.
 #[derive(Clone, Debug)]
 pub struct Backlog {
     /// The name of the scheduler.
@@ -48,7 +57,7 @@ pub struct Backlog {
     pub flow: Flow,
     /// Their number.
     pub requests: usize,
-    /// How long the oldest has waited.
+    /// How long the oldest has waited, or how long the refusals have lasted.
     pub waited: Duration,
 }
 
@@ -76,38 +85,62 @@ struct State {
     /// The queued requests that wait only because the reserve is full, by sequence number.
     entitled: BTreeMap<u64, Ticket>,
     delays: Delays,
+    /// By group, with the time of its latest refusal.
+    refused: HashMap<u64, (Backlog, Instant)>,
     /// The connection of the latest request, and whether it has changed.
     latest: Option<u64>,
     is_contended: bool,
 }
 
 impl State {
-    /// Takes capacity if there is enough. A request that is out of turn can only use the reserve.
+    /// Takes capacity if there is enough, or if the request is in turn and nothing shared is used.
     fn take(&mut self, lane: Lane, cost: usize, order: Order) -> Option<Pool> {
-        let pool = if order == Order::InTurn
-            && (self.shared_used == 0 || self.shared_used.saturating_add(cost) <= self.limits.shared)
-        {
-            self.shared_used += cost;
-            Pool::Shared
-        } else if self.fits_reserve(lane, cost) {
-            self.reserve_used += cost;
-            *self.reserved.entry(lane.group).or_default() += cost;
-            Pool::Reserve
-        } else {
-            return None;
-        };
-        *self.held.entry(lane).or_default() += cost;
+        let is_alone = order == Order::InTurn && self.shared_used == 0;
+        let pool = if is_alone { Pool::Shared } else { self.pool_for(lane, cost, order)? };
+        self.add(lane, cost, pool);
         Some(pool)
     }
 
-    fn is_entitled(&self, lane: Lane) -> bool {
-        !lane.is_costly && self.held.get(&lane).unwrap_or(&0) < &self.limits.guarantee
+    /// The rule of admission. A request that is out of turn can only use the reserve.
+    fn pool_for(&self, lane: Lane, cost: usize, order: Order) -> Option<Pool> {
+        let Limits { shared, reserve, guarantee, .. } = self.limits;
+        if order == Order::InTurn && self.shared_used.saturating_add(cost) <= shared {
+            return Some(Pool::Shared);
+        }
+        let withheld = || if self.reserved.get(&lane.group).unwrap_or(&0) < &guarantee { 0 } else { reserve / 4 };
+        (self.is_entitled(lane) && self.reserve_used + cost + FREE_FACTOR * self.held_by(lane) + withheld() <= reserve)
+            .then_some(Pool::Reserve)
     }
 
-    fn fits_reserve(&self, lane: Lane, cost: usize) -> bool {
-        let Limits { reserve, guarantee, .. } = self.limits;
-        let withheld = || if self.reserved.get(&lane.group).unwrap_or(&0) < &guarantee { 0 } else { reserve / 4 };
-        self.is_entitled(lane) && self.reserve_used + cost <= reserve - withheld()
+    fn is_entitled(&self, lane: Lane) -> bool {
+        !lane.is_costly && self.held_by(lane) < self.limits.guarantee
+    }
+
+    fn held_by(&self, lane: Lane) -> usize {
+        self.held.get(&lane).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, lane: Lane, cost: usize, pool: Pool) {
+        *self.held.entry(lane).or_default() += cost;
+        match pool {
+            Pool::Shared => self.shared_used += cost,
+            Pool::Reserve => {
+                self.reserve_used += cost;
+                *self.reserved.entry(lane.group).or_default() += cost;
+            }
+        }
+    }
+
+    fn refuse(&mut self, flow: &Flow, now: Instant) {
+        self.delays.count(flow.address(), now);
+        self.refused.retain(|_, (_, latest)| now - *latest < REFUSALS_SHOWN_FOR);
+        if let Some((backlog, latest)) = self.refused.get_mut(&flow.ids().0) {
+            backlog.requests += 1;
+            backlog.waited += now - std::mem::replace(latest, now);
+        } else if self.refused.len() < REFUSED_GROUPS_MAX {
+            let backlog = Backlog { resource: self.resource, flow: flow.clone(), requests: 1, waited: Duration::ZERO };
+            self.refused.insert(flow.ids().0, (backlog, now));
+        }
     }
 
     fn release(&mut self, lane: Lane, cost: usize, pool: Pool) {
@@ -173,7 +206,7 @@ fn subtract<K: Eq + Hash>(sums: &mut HashMap<K, usize>, key: K, amount: usize) {
 impl Scheduler {
     /// `resource` is its name in metrics and reports.
     pub fn new(resource: &'static str, limits: Limits) -> Scheduler {
-        let (held, reserved, entitled) = Default::default();
+        let (held, reserved, entitled, refused) = Default::default();
         let (queue, delays) = (FairQueue::new(limits.shared, limits.alternates), Delays::new(resource));
         let state = State {
             resource,
@@ -185,6 +218,7 @@ impl Scheduler {
             queue,
             entitled,
             delays,
+            refused,
             latest: None,
             is_contended: false,
         };
@@ -238,7 +272,7 @@ impl Scheduler {
         state.shared_used + state.reserve_used
     }
 
-    /// The requests that are waiting. A flow may have two entries.
+    /// The requests that are waiting, or were recently refused. A flow may have two entries.
     pub fn backlogs(&self) -> Vec<Backlog> {
         let (state, now) = (self.lock(), Instant::now());
         let lanes = state.queue.lanes().map(|((_, oldest), requests)| Backlog {
@@ -247,7 +281,8 @@ impl Scheduler {
             requests,
             waited: now - oldest.since,
         });
-        lanes.collect()
+        let refused = state.refused.values().filter(|(_, latest)| now - *latest < REFUSALS_SHOWN_FOR);
+        lanes.chain(refused.map(|(backlog, _)| backlog.clone())).collect()
     }
 
     /// Grants the waiting requests that fit. The lane that has `changed` may be entitled to the reserve again.
@@ -299,6 +334,11 @@ pub struct Grant {
 }
 
 impl Grant {
+    /// What it holds.
+    pub fn cost(&self) -> usize {
+        self.cost
+    }
+
     /// Releases all but `cost`.
     pub fn shrink(&mut self, cost: usize) {
         self.release(self.cost.saturating_sub(cost.max(1)));

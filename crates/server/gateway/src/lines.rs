@@ -5,17 +5,16 @@ use crate::exchange::Exchange;
 use crate::failure::Failure;
 use crate::incremental::IncrementalEncoder;
 use bytes::Bytes;
-use net::{Allowance, FairShare};
+use fair::Holding;
+use fair::memory::GATEWAY_LINES;
 use prost_reflect::MessageDescriptor;
 
 const LINE_START: &[u8] = b"{\"result\":";
 const LINE_END: &[u8] = b"}\n";
 
 /// Some clients parse each HTTP chunk as a line. A response up to this size is therefore sent as one chunk, unless
-/// [`UNSENT`] is used up.
+/// [`GATEWAY_LINES`] is used up.
 const WHOLE_BYTES_MAX: usize = 8 << 20;
-/// The memory for long lines that are being built or sent.
-static UNSENT: Allowance = Allowance::new(64 << 20);
 
 /// The lines of one call.
 pub(crate) struct Lines {
@@ -25,10 +24,10 @@ pub(crate) struct Lines {
     rest: Option<IncrementalEncoder>,
 }
 
-/// JSON that counts against [`UNSENT`] until it is sent.
+/// JSON that counts against [`GATEWAY_LINES`] until it is sent.
 struct Counted {
     json: Vec<u8>,
-    share: FairShare,
+    share: Holding,
 }
 
 impl AsRef<[u8]> for Counted {
@@ -64,8 +63,8 @@ impl Lines {
             return Ok(Some(line.into()));
         }
         let mut encoder = IncrementalEncoder::new(self.kind.clone(), size);
-        let mut line = Counted { json: LINE_START.to_vec(), share: UNSENT.fair_share() };
-        while size <= WHOLE_BYTES_MAX && line.share.set(line.json.len()) && !encoder.is_complete() {
+        let mut line = Counted { json: LINE_START.to_vec(), share: GATEWAY_LINES.holding() };
+        while size <= WHOLE_BYTES_MAX && line.share.try_set(line.json.len()) && !encoder.is_complete() {
             line.json.extend(piece(&mut self.exchange, &mut encoder).await?);
         }
         self.rest = (!encoder.is_complete()).then_some(encoder);

@@ -4,10 +4,9 @@
 
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
 use bytes::{Buf, Bytes, BytesMut};
-use net::{Allowance, FairShare};
+use fair::Holding;
+use fair::memory::GATEWAY_REQUESTS;
 
-/// The memory for objects and WebSocket messages that are incomplete or wait for the services.
-pub(crate) static INCOMPLETE: Allowance = Allowance::new(256 << 20);
 /// A buffer up to this size is kept for later objects, and does not count while it is empty.
 pub(crate) const INCOMPLETE_BYTES_MIN: usize = 64 << 10;
 
@@ -18,7 +17,7 @@ const MARK: &[u8] = "\u{feff}".as_bytes();
 
 pub(crate) struct Objects {
     received: BytesMut,
-    share: FairShare,
+    share: Holding,
     /// The number of bytes of `received` that were scanned.
     scanned: usize,
     /// Objects and arrays that are open at `scanned`.
@@ -35,7 +34,7 @@ impl Objects {
     pub fn new(bytes_max: usize) -> Objects {
         Objects {
             received: BytesMut::new(),
-            share: INCOMPLETE.fair_share(),
+            share: GATEWAY_REQUESTS.holding(),
             scanned: 0,
             depth: 0,
             in_string: false,
@@ -51,7 +50,7 @@ impl Objects {
 
     /// The next object, if it is complete. Fails if the input is not an object or is too long.
     ///
-    /// An object counts against [`INCOMPLETE`] until the next call, because its message may have to wait.
+    /// An object counts against [`GATEWAY_REQUESTS`] until the next call, because its message may have to wait.
     pub fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         if self.scanned == 0 {
             if self.received.starts_with(MARK) {
@@ -60,7 +59,7 @@ impl Objects {
             let blank = self.received.iter().take_while(|byte| byte.is_ascii_whitespace()).count();
             self.received.advance(blank);
         }
-        if !self.share.set(self.received.len()) {
+        if !self.share.try_set(self.received.len()) {
             *self = Objects::new(self.bytes_max);
             let text = "too many bytes of unfinished requests on all connections; try again later";
             return Err(Failure::new(RESOURCE_EXHAUSTED, text));

@@ -1,11 +1,13 @@
 //! WebSocket transport. Each client message is a chunk of the request body, and each response line is one message.
 
 use crate::failure::{Failure, INVALID_ARGUMENT};
-use crate::objects::{INCOMPLETE, INCOMPLETE_BYTES_MIN};
+use crate::objects::INCOMPLETE_BYTES_MIN;
 use crate::response::error_response;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use fair::Flow;
+use fair::memory::GATEWAY_REQUESTS;
 use futures_util::{SinkExt, Stream, StreamExt, stream};
 use http::header::{
     AUTHORIZATION, CONNECTION, HeaderMap, HeaderName, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
@@ -75,10 +77,10 @@ pub(crate) fn accept<F: Future<Output = Response<Body>> + Send + 'static>(
     }
     let upgraded = upgrade::on(&mut request);
     let head = request.into_parts().0;
-    tokio::spawn(async move {
+    tokio::spawn(Flow::current().scope(async move {
         let _panics = os::threads::ConnectionGuard;
         take_turns(pin!(serve(head, upgraded, json_bytes_max, call))).await;
-    });
+    }));
     response
 }
 
@@ -166,19 +168,19 @@ async fn serve<F: Future<Output = Response<Body>>>(
     }
 }
 
-/// The client's messages. They end at an error, or when the library's buffer grows while [`INCOMPLETE`] is used up. That
+/// The client's messages. They end at an error, or when the library's buffer grows while [`GATEWAY_REQUESTS`] is used up. That
 /// buffer never shrinks, so its peak counts. The connection adds the bytes that it reads to `buffered`.
 fn within_allowance(
     mut incoming: impl Stream<Item = Result<Message, Error>> + Unpin,
     buffered: &AtomicUsize,
 ) -> impl Stream<Item = Message> {
-    let (mut share, mut peak) = (INCOMPLETE.fair_share(), INCOMPLETE_BYTES_MIN);
+    let (mut share, mut peak) = (GATEWAY_REQUESTS.holding(), INCOMPLETE_BYTES_MIN);
     stream::poll_fn(move |context| {
         let next = incoming.poll_next_unpin(context).map(|next| next?.ok());
         let bytes = buffered.load(Ordering::Relaxed);
         if bytes > peak {
             peak = bytes;
-            if !share.set(peak - INCOMPLETE_BYTES_MIN) {
+            if !share.try_set(peak - INCOMPLETE_BYTES_MIN) {
                 return Poll::Ready(None);
             }
         }

@@ -3,7 +3,7 @@
 use locks::Mutex;
 use std::future::{Future, poll_fn};
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -14,11 +14,11 @@ use net::inline_poll::is_polling_inline;
 use net::turn;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::coop::has_budget_remaining;
-use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::exchange::exchange;
 use super::executor::Executor;
-use super::request_memory::RETRY_INTERVAL;
+use super::request_memory::Account;
 use super::shared::{Shared, Stream};
 use super::socket::Socket;
 use super::{Limits, Service};
@@ -26,6 +26,10 @@ use super::{Limits, Service};
 /// The flow-control windows of one stream and of one connection.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
+/// What fits into a window arrives without a grant. If the memory of calls holds fewer windows than this, streams begin
+/// with a narrow one. A burst of long messages then waits, where it would be refused.
+const WIDE_WINDOWS_MIN: usize = 256;
+const NARROW_WINDOW_BYTES: u32 = 64 * 1024;
 /// The size limit of a request's header list, as HTTP/2 computes it.
 const HEAD_BYTES_MAX: u32 = 256 * 1024;
 /// A round stops reading after this many bytes, or after header lists of this size (about 600 requests).
@@ -56,13 +60,16 @@ pub async fn serve_connection<I, S>(
     I: AsyncRead + AsyncWrite + Unpin,
     S: Service,
 {
-    let http2 = http2::Connection::server(http2::Config {
+    let mut http2 = http2::Connection::server(http2::Config {
         stream_window_bytes: STREAM_WINDOW_BYTES,
         connection_window_bytes: CONNECTION_WINDOW_BYTES,
         head_bytes_max: HEAD_BYTES_MAX,
         streams_max: limits.streams_max,
     });
-    let shared = Arc::new(Mutex::new(Shared::new(http2, limits)));
+    if limits.calls.bytes() < WIDE_WINDOWS_MIN * STREAM_WINDOW_BYTES as usize {
+        http2.narrow_windows(NARROW_WINDOW_BYTES);
+    }
+    let shared = Arc::new(Mutex::new(Shared::new(http2, Account::new(limits, service.flow()))));
     let mut socket = Socket::new(stream, &first);
     let mut connection = Connection {
         socket: &mut socket,
@@ -71,7 +78,6 @@ pub async fn serve_connection<I, S>(
         unsent_bytes_max: limits.unsent_bytes_max,
         is_read_pending: false,
         unanswered: None,
-        retry: None,
         begin: |state: &mut Shared, id, is_end, calls| {
             exchange(&*service, &limits, state, (id, Stream::new(&shared, id)), is_end, calls)
         },
@@ -127,8 +133,6 @@ struct Connection<'a, I, B, F> {
     is_read_pending: bool,
     /// The start and the length of the input since the latest output.
     unanswered: Option<(Instant, usize)>,
-    /// Runs while messages wait for memory.
-    retry: Option<Pin<Box<Sleep>>>,
     /// Creates the call of a new stream, given whether its request has ended, and the number of other calls.
     begin: B,
 }
@@ -161,7 +165,7 @@ where
             // Without this, the queues would stay as they are if the output was full before the write.
             let has_output = written.is_ready() && shared.http2.encode_queued();
             shared.wake_writers();
-            self.admit(&mut shared, context);
+            shared.memory.release_stalled(context);
             shared.count_unsent();
             if shared.http2.is_finished() && written.is_ready() && !has_output {
                 return Poll::Ready(Ok(()));
@@ -248,17 +252,6 @@ where
                 }
                 turn::spend(0);
             }
-        }
-    }
-
-    /// Admits messages that wait for memory. If some remain, a timer wakes the task.
-    fn admit(&mut self, shared: &mut Shared, context: &mut Context<'_>) {
-        shared.wake_admitted();
-        while shared.memory.has_waiting()
-            && self.retry.get_or_insert_with(|| Box::pin(sleep(RETRY_INTERVAL))).as_mut().poll(context).is_ready()
-        {
-            self.retry = None;
-            shared.memory.tick();
         }
     }
 

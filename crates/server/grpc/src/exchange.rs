@@ -10,16 +10,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::answer::{Answer, LongMessage};
 use super::message::{Compression, Decoder, MESSAGE_SENT_BYTES_MAX, too_large};
 use super::metadata::{Headers, Metadata};
-use super::shared::{Shared, Stream, total_unsent_bytes};
+use super::shared::{Shared, Stream};
 use super::status::{Code, Status};
 use super::stream::{Inbound, Outbound};
 use super::{Limits, Method, Service, plain};
-use crate::request_memory::{CALL_BYTES, EXEMPT_BYTES, EXEMPT_CALLS, Overhead, exhausted};
+use crate::request_memory::{Overhead, exhausted};
 
 /// How many bytes a client may still send after the response before its stream is reset.
 const LINGER_BYTES_MAX: usize = 64 * 1024;
-/// The approximate memory of a request that is not gRPC. It has its own connection from the gateway to the services.
-const PLAIN_BYTES: usize = 64 * 1024;
 
 /// What the headers of a request ask for.
 #[allow(clippy::large_enum_variant, reason = "a unary call must not allocate")]
@@ -42,11 +40,7 @@ pub(super) fn exchange<'a, S: Service>(
     let fields = shared.http2.fields();
     let (headers, head_bytes) = (Headers::find(fields.iter()), fields.size_bytes());
     let is_plain = limits.serves_http && !(S::HAS_GRPC && headers.mentions_grpc());
-    let mut overhead = Overhead { is_plain, bytes: head_bytes + if is_plain { PLAIN_BYTES } else { CALL_BYTES } };
-    let fits = shared.memory.has_space(overhead, shared.unsent_bytes(), total_unsent_bytes());
-    let is_exempt =
-        calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS && shared.unsent_bytes() <= EXEMPT_BYTES;
-    if !is_exempt && !fits {
+    let Some(mut overhead) = shared.memory.admit(is_plain, head_bytes, calls) else {
         shared.open(id, is_end, Overhead::default());
         // The stream is closed without waiting for the end of the request, which would hold memory too.
         match is_plain {
@@ -54,7 +48,7 @@ pub(super) fn exchange<'a, S: Service>(
             false => shared.finish(id, Err(exhausted())),
         }
         return None;
-    }
+    };
     let request = match is_plain {
         true => plain_request(service, limits, fields, stream),
         false => grpc_request(service, limits, &headers, stream, &mut overhead),
@@ -83,8 +77,8 @@ fn plain_request<'a, S: Service>(service: &'a S, limits: &'a Limits, fields: &Fi
     let head = plain::parse_head(fields);
     Request::Other(Box::pin(async move {
         let Some(head) = head else { return stream.with(|shared, id| shared.reset(id, Reason::PROTOCOL_ERROR)) };
-        let holder = stream.with(|shared, _| shared.holder.clone());
-        holder.scope(plain::exchange(service, head, &stream)).await;
+        let flow = stream.with(|shared, _| shared.memory.flow.clone());
+        flow.scope(plain::exchange(service, head, &stream)).await;
         linger(&stream, limits.linger_timeout).await;
     }))
 }

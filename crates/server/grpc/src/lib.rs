@@ -34,13 +34,14 @@ use std::future::Future;
 use std::io;
 
 use bytes::Bytes;
+use fair::Flow;
 use http_body_util::combinators::UnsyncBoxBody;
 
 pub use answer::{Answer, LongMessage, Piece};
 pub use connection::serve_connection;
 pub use limits::Limits;
 pub use metadata::{Agent, Metadata, TraceContext, token};
-pub use shared::total_unsent_bytes;
+pub use request_memory::total_unsent_bytes;
 pub use status::{Code, Status};
 pub use stream::{Inbound, Outbound};
 
@@ -67,6 +68,11 @@ pub trait Service: Send + Sync + 'static {
     /// Whether calls get [`Metadata::trace_context`], which costs allocations.
     fn reads_trace_context(&self) -> bool {
         false
+    }
+
+    /// The client that the memory of this connection counts against.
+    fn flow(&self) -> Flow {
+        Flow::default()
     }
 
     /// Looks up the method of a path such as `/etcdserverpb.KV/Put`.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use fair::memory::{CALLS, Share, UPLOADS};
+
 /// The limits and timeouts for clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -24,8 +26,10 @@ pub struct Limits {
     pub unsent_bytes_max: usize,
     /// The limit on bytes of incomplete request messages per connection. The message that exceeds it is refused.
     pub partial_bytes_max: usize,
-    /// The limit on the memory of open calls, their requests and unsent responses, over all connections.
-    pub request_memory_bytes_max: usize,
+    /// The memory of open calls, their short requests and unsent responses, over all connections.
+    pub calls: &'static Share,
+    /// The same for long requests.
+    pub uploads: &'static Share,
     /// A long response is cancelled, and its resources are freed, if the client reads nothing for this long. It
     /// also limits how long the requests of a connection wait for memory while none of them gets any.
     pub stall_timeout: Duration,
@@ -43,9 +47,10 @@ impl Default for Limits {
             keepalive_timeout: Duration::from_secs(20),
             handshake_timeout: Duration::from_secs(30),
             stop_timeout: Duration::from_secs(2),
-            unsent_bytes_max: 64 * 1024 * 1024,
+            unsent_bytes_max: CALLS.bytes() / 8,
             partial_bytes_max: 256 * 1024 * 1024,
-            request_memory_bytes_max: 512 * 1024 * 1024,
+            calls: &CALLS,
+            uploads: &UPLOADS,
             stall_timeout: Duration::from_secs(60),
             linger_timeout: Duration::from_secs(2),
         }

@@ -1,34 +1,42 @@
-//! Counts the memory of open calls and their requests, for each connection and for the process.
+//! Counts the memory of a connection's calls against the shares of the process.
 //!
-//! There are two thresholds. At the lower one, long messages wait before they are received or inflated. At the higher
-//! one, calls and the data that still arrives are refused. Both are higher for a connection that holds little.
-//!
-//! A message reserves its whole length at once, and never waits after that. Waiting therefore cannot deadlock.
+//! A long message waits for a grant of [`Limits::uploads`] before it is received or inflated. It asks for its whole length
+//! at once, and never waits after that, so waiting cannot deadlock. Everything else has already arrived. It counts against
+//! [`Limits::calls`], and is refused when that is used up.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
+use fair::memory::HTTP_STREAMS;
+use fair::{EXEMPT_BYTES, Flow, Grant, Holding};
 use http2::StreamId;
-use net::{Allowance, Share, leaves_reserve};
+use locks::Mutex;
+use net::{Tallied, Tally};
+use tokio::time::{Instant, Sleep, sleep, timeout_at};
 
 use super::limits::Limits;
+use super::stall::STALLED_AFTER;
 use super::status::{Code, Status};
 
-/// The request bytes, the unread bytes and the number of calls that a connection may have even above the limit.
-pub const EXEMPT_BYTES: usize = 64 << 10;
-pub const EXEMPT_CALLS: usize = 16;
+/// The number of calls that a connection may have even when the share is used up.
+const EXEMPT_CALLS: usize = 16;
 /// The approximate memory of an open call with a short request, without its headers.
 pub const CALL_BYTES: usize = 2 << 10;
+/// The same for a request that is not gRPC. It has its own connection from the gateway to the services.
+const PLAIN_BYTES: usize = 64 << 10;
 /// A message up to this size never waits. A client may send this much of one that does.
 pub const SHORT_BYTES_MAX: usize = 16 << 10;
-/// The interval at which waiting messages check for memory that other connections have released.
-pub const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-const PLAIN_BYTES_MAX: usize = 1 << 30;
+/// A connection reports its memory in steps of this size, so that most calls take no lock of the process.
+const STEP_BYTES: usize = 16 << 10;
 
-/// The memory of gRPC calls. Its limit is in [`Limits`].
-static CALLS: Allowance = Allowance::new(usize::MAX);
-/// The memory of other requests over HTTP/2. Each takes much more than a call, and they must not displace calls.
-static PLAIN_REQUESTS: Allowance = Allowance::new(PLAIN_BYTES_MAX);
+static UNSENT: Tally = Tally::new();
+
+/// The unsent response bytes of all connections of this process.
+pub fn total_unsent_bytes() -> usize {
+    UNSENT.bytes()
+}
 
 /// The error of a refusal.
 pub fn exhausted() -> Status {
@@ -38,169 +46,204 @@ pub fn exhausted() -> Status {
 /// The memory of a call without its messages.
 #[derive(Clone, Copy, Default)]
 pub struct Overhead {
-    pub is_plain: bool,
+    /// The part in [`HTTP_STREAMS`].
+    plain_bytes: usize,
     pub bytes: usize,
 }
 
-/// The memory of the current message of a stream, or the sum of all streams.
-#[derive(Clone, Copy, Default)]
-struct Usage {
-    /// Allocated or reserved, whichever is more.
+/// The memory of the current message of a stream.
+#[derive(Default)]
+struct Message {
+    admission: Admission,
+    /// Allocated, and not covered by a grant.
     held: usize,
-    /// Nonzero once the message is admitted.
-    reserved: usize,
     /// Received, while the message is incomplete.
     partial: usize,
+}
+
+#[derive(Default)]
+enum Admission {
+    #[default]
+    Unneeded,
+    Waiting(Pin<Box<dyn Future<Output = Option<Grant>> + Send>>),
+    /// Without a grant, it counts against [`Limits::calls`].
+    Passed(Option<Grant>),
 }
 
 /// The request memory of one connection.
 pub struct Account {
     limits: Limits,
-    calls: Share,
-    plain: Share,
-    messages: BTreeMap<StreamId, Usage>,
-    total: Usage,
-    /// The bytes that messages wait for. The oldest stream is admitted first.
-    waiting: BTreeMap<StreamId, usize>,
-    /// For how long messages have waited while none got memory.
-    starved: Duration,
+    pub flow: Flow,
+    /// Holds the sum of `overhead_bytes`, `message_bytes` and `unsent`.
+    calls: Holding,
+    plain: Holding,
+    overhead_bytes: usize,
+    plain_bytes: usize,
+    message_bytes: usize,
+    partial_bytes: usize,
+    unsent: Tallied,
+    messages: BTreeMap<StreamId, Message>,
+    /// When a message that had to wait last got its grant.
+    last_grant: Arc<Mutex<Instant>>,
+    /// Runs while messages are incomplete and none of them grows.
+    stall: Option<Pin<Box<Sleep>>>,
 }
 
 impl Account {
-    pub fn new(limits: Limits) -> Account {
+    pub fn new(limits: Limits, flow: Flow) -> Account {
         Account {
             limits,
-            calls: CALLS.share(),
-            plain: PLAIN_REQUESTS.share(),
+            calls: limits.calls.scheduler().holding(flow.clone()),
+            plain: HTTP_STREAMS.scheduler().holding(flow.clone()),
+            flow,
+            overhead_bytes: 0,
+            plain_bytes: 0,
+            message_bytes: 0,
+            partial_bytes: 0,
+            unsent: UNSENT.count(0),
             messages: BTreeMap::new(),
-            total: Usage::default(),
-            waiting: BTreeMap::new(),
-            starved: Duration::ZERO,
+            last_grant: Arc::new(Mutex::new(Instant::now())),
+            stall: None,
         }
     }
 
-    /// Whether another call fits, given the unread responses of this connection and of all.
-    pub fn has_space(&self, overhead: Overhead, unsent_bytes: usize, total_unsent_bytes: usize) -> bool {
-        let Overhead { is_plain, bytes } = overhead;
-        let (held, used) = if is_plain { (0, 0) } else { (self.calls.bytes() + bytes, CALLS.used_bytes() + bytes) };
-        leaves_reserve(held + unsent_bytes, used + total_unsent_bytes, self.limits.request_memory_bytes_max)
-            && (!is_plain
-                || leaves_reserve(self.plain.bytes() + bytes, PLAIN_REQUESTS.used_bytes() + bytes, PLAIN_BYTES_MAX))
+    /// The overhead of a new call beside `calls` others, if it fits. [`Account::open`] must follow in either case.
+    pub fn admit(&mut self, is_plain: bool, head_bytes: usize, calls: usize) -> Option<Overhead> {
+        let (plain_bytes, bytes) = if is_plain { (head_bytes + PLAIN_BYTES, 0) } else { (0, head_bytes + CALL_BYTES) };
+        let has_unread = self.unsent.bytes() > EXEMPT_BYTES;
+        let is_exempt = calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS && !has_unread;
+        // Unread responses can exceed the share. A whole step makes the scheduler check that.
+        let more = if has_unread { bytes + STEP_BYTES } else { bytes };
+        (is_exempt || (self.calls.try_set(self.reported(more)) && self.plain.try_set(self.plain_bytes + plain_bytes)))
+            .then_some(Overhead { plain_bytes, bytes })
     }
 
     /// Counts a call.
     pub fn open(&mut self, overhead: Overhead) {
-        let share = if overhead.is_plain { &mut self.plain } else { &mut self.calls };
-        share.set(share.bytes() + overhead.bytes);
+        self.overhead_bytes += overhead.bytes;
+        self.plain_bytes += overhead.plain_bytes;
+        self.report();
     }
 
     /// Forgets a call and its message.
     pub fn close(&mut self, id: StreamId, overhead: Overhead) {
-        let share = if overhead.is_plain { &mut self.plain } else { &mut self.calls };
-        share.set(share.bytes() - overhead.bytes);
-        if !self.messages.is_empty() || self.has_waiting() {
-            self.release(id);
+        self.overhead_bytes -= overhead.bytes;
+        self.plain_bytes -= overhead.plain_bytes;
+        self.release(id);
+    }
+
+    /// Counts the responses that wait for the client.
+    pub fn set_unsent(&mut self, bytes: usize) {
+        if bytes != self.unsent.bytes() {
+            self.unsent.set(bytes);
+            self.report();
         }
     }
 
     /// Counts a message that is not ready for its handler. `partial` is its length so far, if it is incomplete.
     pub fn hold(&mut self, id: StreamId, bytes: usize, partial: usize) -> Result<(), Status> {
-        let (before, bytes_max) = (self.usage(id), self.limits.partial_bytes_max);
-        if self.total.partial - before.partial + partial > bytes_max {
+        let (message, bytes_max) = (self.messages.entry(id).or_default(), self.limits.partial_bytes_max);
+        let granted = if let Admission::Passed(Some(grant)) = &message.admission { grant.cost() } else { 0 };
+        let held = bytes.saturating_sub(granted);
+        let has_grown = held > message.held;
+        if partial != message.partial {
+            self.stall = None;
+        }
+        // After an error, the call ends and releases the message.
+        self.partial_bytes = self.partial_bytes - std::mem::replace(&mut message.partial, partial) + partial;
+        self.message_bytes = self.message_bytes - std::mem::replace(&mut message.held, held) + held;
+        if self.partial_bytes > bytes_max {
             let text = format!("grpc: more than {bytes_max} bytes of unfinished messages on one connection");
             return Err(Status::new(Code::ResourceExhausted, text));
         }
-        self.try_set(id, Usage { held: before.held.max(bytes), partial, ..before })
+        if has_grown && self.message_bytes > EXEMPT_BYTES && !self.calls.try_set(self.reported(0)) {
+            self.release(id);
+            return Err(exhausted());
+        }
+        self.report();
+        Ok(())
     }
 
-    /// Counts a message that its handler holds, and frees the rest of its reservation.
+    /// Counts a message that its handler holds, and frees the rest of its grant.
     pub fn complete(&mut self, id: StreamId, bytes: usize) -> Result<(), Status> {
-        self.waiting.remove(&id);
-        self.try_set(id, Usage { held: bytes, reserved: self.usage(id).reserved.min(bytes), partial: 0 })
+        match self.messages.get_mut(&id).map(|message| &mut message.admission) {
+            Some(Admission::Passed(Some(grant))) => grant.shrink(bytes),
+            Some(admission) => *admission = Admission::Unneeded,
+            None => {}
+        }
+        self.hold(id, bytes, 0)
     }
 
     /// Forgets the message of a stream.
     pub fn release(&mut self, id: StreamId) {
-        self.waiting.remove(&id);
-        if let Some(before) = self.messages.remove(&id) {
-            self.update_total(before, Usage::default());
+        if let Some(Message { held, partial, .. }) = self.messages.remove(&id) {
+            self.message_bytes -= held;
+            self.partial_bytes -= partial;
         }
+        self.report();
     }
 
-    /// Reserves memory for a message, unless it is short or admitted. Returns false if it must wait until
-    /// [`Account::next_admitted`] returns its stream.
-    pub fn reserve(&mut self, id: StreamId, bytes: usize) -> bool {
-        if bytes <= SHORT_BYTES_MAX || self.usage(id).reserved > 0 {
-            return true;
+    /// Ready when a message of this length may be received or inflated.
+    pub fn poll_grant(&mut self, id: StreamId, bytes: usize, context: &mut Context<'_>) -> Poll<()> {
+        let is_exempt = bytes <= EXEMPT_BYTES && self.messages.keys().all(|other| *other == id);
+        let admission = &mut self.messages.entry(id).or_default().admission;
+        if matches!(admission, Admission::Unneeded) && bytes > SHORT_BYTES_MAX {
+            *admission = match self.limits.uploads.scheduler().try_acquire(&self.flow, bytes) {
+                None if !is_exempt => {
+                    Admission::Waiting(Box::pin(wait(self.limits, self.flow.clone(), bytes, self.last_grant.clone())))
+                }
+                grant => Admission::Passed(grant),
+            };
         }
-        if self.waiting.is_empty() {
-            self.starved = Duration::ZERO;
-            if self.admit(id, bytes) {
-                return true;
+        if let Admission::Waiting(waiting) = admission {
+            *admission = Admission::Passed(ready!(waiting.as_mut().poll(context)));
+        }
+        Poll::Ready(())
+    }
+
+    /// A client that has stopped sending would block others with memory that it does not use. Its messages lose their
+    /// grants, and count only with what has arrived.
+    pub fn release_stalled(&mut self, context: &mut Context<'_>) {
+        while self.partial_bytes > 0
+            && self.stall.get_or_insert_with(|| Box::pin(sleep(STALLED_AFTER))).as_mut().poll(context).is_ready()
+        {
+            self.stall = None;
+            for message in self.messages.values_mut().filter(|message| message.partial > 0) {
+                if let Admission::Passed(grant) = &mut message.admission
+                    && grant.take_if(|grant| grant.delays_others()).is_some()
+                {
+                    self.message_bytes += message.partial;
+                    message.held += message.partial;
+                }
             }
+            self.report();
         }
-        self.waiting.insert(id, bytes);
-        false
-    }
-
-    /// Admits the next waiting message, if possible.
-    pub fn next_admitted(&mut self) -> Option<StreamId> {
-        let (&id, &bytes) = self.waiting.first_key_value()?;
-        self.admit(id, bytes).then(|| {
-            self.waiting.remove(&id);
-            id
-        })
     }
 
     pub fn is_waiting(&self, id: StreamId) -> bool {
-        self.waiting.contains_key(&id)
+        self.messages.get(&id).is_some_and(|message| matches!(message.admission, Admission::Waiting(_)))
     }
 
-    pub fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+    /// What the connection would report with `more` bytes.
+    fn reported(&self, more: usize) -> usize {
+        (self.overhead_bytes + self.message_bytes + self.unsent.bytes() + more) / STEP_BYTES * STEP_BYTES
     }
 
-    /// Records that messages have waited for [`RETRY_INTERVAL`].
-    pub fn tick(&mut self) {
-        self.starved += RETRY_INTERVAL;
+    fn report(&mut self) {
+        self.calls.set(self.reported(0));
+        self.plain.set(self.plain_bytes);
     }
+}
 
-    fn admit(&mut self, id: StreamId, bytes: usize) -> bool {
-        let (before, bytes_max) = (self.usage(id), self.limits.request_memory_bytes_max);
-        let reserved = Usage { held: before.held.max(bytes), reserved: bytes, ..before };
-        // The headroom is for the calls that wait, for other connections, and for the copies that handlers make.
-        let headroom = self.total.reserved.saturating_mul(32).min(bytes_max / 8 * 5);
-        let has_headroom = headroom == 0 || CALLS.used_bytes() + bytes + headroom <= bytes_max;
-        if has_headroom && self.try_set(id, reserved).is_ok() {
-            self.starved = Duration::ZERO;
-            return true;
+/// Gives up when no message of the connection has got a grant for the stall timeout. Handlers that never end may hold all.
+async fn wait(limits: Limits, flow: Flow, bytes: usize, last_grant: Arc<Mutex<Instant>>) -> Option<Grant> {
+    let (mut granted, mut since) = (std::pin::pin!(limits.uploads.scheduler().acquire(&flow, bytes)), Instant::now());
+    while since.elapsed() < limits.stall_timeout {
+        if let Ok(grant) = timeout_at(since + limits.stall_timeout, &mut granted).await {
+            *last_grant.lock() = Instant::now();
+            return Some(grant);
         }
-        // If waiting is futile, the message proceeds without memory, and is refused at the higher threshold.
-        let is_futile = bytes > bytes_max || self.starved >= self.limits.stall_timeout;
-        is_futile && self.try_set(id, Usage { reserved: bytes, ..before }).is_ok()
+        since = since.max(*last_grant.lock());
     }
-
-    fn usage(&self, id: StreamId) -> Usage {
-        self.messages.get(&id).copied().unwrap_or_default()
-    }
-
-    fn try_set(&mut self, id: StreamId, usage: Usage) -> Result<(), Status> {
-        let (before, bytes_max) = (self.usage(id), self.limits.request_memory_bytes_max);
-        if let more @ 1.. = usage.held.saturating_sub(before.held)
-            && self.total.held + more > EXEMPT_BYTES
-            && !leaves_reserve(self.calls.bytes() + more, CALLS.used_bytes() + more, bytes_max)
-        {
-            return Err(exhausted());
-        }
-        self.messages.insert(id, usage);
-        self.update_total(before, usage);
-        Ok(())
-    }
-
-    fn update_total(&mut self, before: Usage, after: Usage) {
-        self.total.held = self.total.held - before.held + after.held;
-        self.total.reserved = self.total.reserved - before.reserved + after.reserved;
-        self.total.partial = self.total.partial - before.partial + after.partial;
-        self.calls.set(self.calls.bytes() - before.held + after.held);
-    }
+    None
 }

@@ -3,16 +3,14 @@
 use locks::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Bytes, BytesMut};
 use foldhash::HashMap;
 use http2::{EndStream, Head, Prepared, Reason, StreamId};
-use net::{Holder, turn};
+use net::turn;
 use tokio::time::Instant;
 
-use super::limits::Limits;
 use super::message::{MESSAGE_SENT_BYTES_MAX, prefix, too_large};
 use super::request_memory::{Account, Overhead, SHORT_BYTES_MAX};
 use super::stall::Stall;
@@ -24,14 +22,6 @@ const ARENA_BYTES: usize = 4096;
 const PIECE_BYTES_MAX: usize = 16 * 1024;
 /// The table of streams keeps space for this many, however few are open.
 const STREAMS_KEPT: usize = 256;
-
-/// The sum of [`Shared::unsent_bytes`] over all connections of this process.
-static TOTAL_UNSENT_BYTES: AtomicUsize = AtomicUsize::new(0);
-
-/// The unsent response bytes of all connections of this process.
-pub fn total_unsent_bytes() -> usize {
-    TOTAL_UNSENT_BYTES.load(Ordering::Relaxed)
-}
 
 /// The state of a stream that has a call.
 #[derive(Default)]
@@ -64,18 +54,14 @@ pub struct Shared {
     pub task: Option<Waker>,
     pub stall: Stall,
     pub memory: Account,
-    /// Counts what the handlers of requests other than gRPC hold.
-    pub holder: Holder,
     streams: HashMap<StreamId, State>,
     arena: BytesMut,
     response_head: Prepared,
     ok_trailers: Prepared,
-    /// This connection's part of `TOTAL_UNSENT_BYTES`.
-    counted_bytes: usize,
 }
 
 impl Shared {
-    pub fn new(mut http2: http2::Connection, limits: Limits) -> Shared {
+    pub fn new(mut http2: http2::Connection, memory: Account) -> Shared {
         Shared {
             response_head: http2.prepare(&[(":status", b"200"), ("content-type", b"application/grpc")]),
             ok_trailers: http2.prepare(&[("grpc-status", b"0")]),
@@ -85,9 +71,7 @@ impl Shared {
             stall: Stall::default(),
             streams: HashMap::default(),
             arena: BytesMut::new(),
-            memory: Account::new(limits),
-            holder: Holder::default(),
-            counted_bytes: 0,
+            memory,
         }
     }
 
@@ -185,8 +169,10 @@ impl Shared {
     /// Reserves memory for an incomplete message. While there is none, flow control stops its stream.
     ///
     /// Data that arrives is still read, because it would block the connection's window for admitted messages.
-    pub fn expect(&mut self, id: StreamId, expected_bytes: usize) {
-        if !self.memory.reserve(id, expected_bytes) && self.http2.narrow_windows(SHORT_BYTES_MAX as u32) {
+    pub fn expect(&mut self, id: StreamId, expected_bytes: usize, context: &mut Context<'_>) {
+        if self.memory.poll_grant(id, expected_bytes, context).is_pending()
+            && self.http2.narrow_windows(SHORT_BYTES_MAX as u32)
+        {
             // The streams that do not wait widen their windows again.
             self.streams.values_mut().filter_map(|state| state.reader.take()).for_each(Waker::wake);
         }
@@ -195,20 +181,9 @@ impl Shared {
     /// Ready when a compressed message may be inflated to `bytes`.
     pub fn poll_memory(&mut self, id: StreamId, bytes: usize, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
         let state = self.streams.get_mut(&id).ok_or_else(Status::canceled)?;
-        if self.memory.reserve(id, bytes) {
-            return Poll::Ready(self.memory.hold(id, bytes, 0));
-        }
         state.reader = Some(context.waker().clone());
-        Poll::Pending
-    }
-
-    /// Wakes the calls whose messages no longer wait for memory.
-    pub fn wake_admitted(&mut self) {
-        while let Some(id) = self.memory.next_admitted() {
-            if let Some(reader) = self.streams.get_mut(&id).and_then(|state| state.reader.take()) {
-                reader.wake();
-            }
-        }
+        ready!(self.memory.poll_grant(id, bytes, context));
+        Poll::Ready(self.memory.hold(id, bytes, 0))
     }
 
     /// The response bytes that wait for the client's window or for the socket.
@@ -216,17 +191,9 @@ impl Shared {
         self.http2.queued_bytes()
     }
 
-    /// Updates [`total_unsent_bytes`].
+    /// Counts [`Shared::unsent_bytes`] against the memory of the process.
     pub fn count_unsent(&mut self) {
-        self.set_counted(self.unsent_bytes());
-    }
-
-    fn set_counted(&mut self, bytes: usize) {
-        if bytes != self.counted_bytes {
-            // The addition wraps around if the number shrinks.
-            TOTAL_UNSENT_BYTES.fetch_add(bytes.wrapping_sub(self.counted_bytes), Ordering::Relaxed);
-            self.counted_bytes = bytes;
-        }
+        self.memory.set_unsent(self.unsent_bytes());
     }
 
     /// Wakes the calls whose streams have become writable.
@@ -296,12 +263,6 @@ impl Shared {
             (false, Err(status)) => status.add_to(self.response_head.into()),
         };
         self.http2.send_headers(id, head, EndStream::Yes);
-    }
-}
-
-impl Drop for Shared {
-    fn drop(&mut self) {
-        self.set_counted(0);
     }
 }
 

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 /// The interval at which a response that waits for its client checks the connection.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A connection is stalled after this time without progress.
-const STALLED_AFTER: Duration = Duration::from_secs(2);
+pub const STALLED_AFTER: Duration = Duration::from_secs(2);
 
 /// For how long the responses of a connection have waited without progress.
 #[derive(Default)]

@@ -77,7 +77,7 @@ impl Inbound {
                 None => match (self.decoder.is_between_messages(), self.is_end) {
                     (true, true) => return Poll::Ready(Ok(None)),
                     (false, true) => return Poll::Ready(Err(Status::new(Code::Internal, "unexpected EOF"))),
-                    (false, false) => self.count_partial()?,
+                    (false, false) => self.count_partial(context)?,
                     (true, false) => {}
                 },
             }
@@ -89,11 +89,11 @@ impl Inbound {
     }
 
     /// Counts the incomplete message for the connection and for the process. Fails if it exceeds a limit.
-    fn count_partial(&mut self) -> Result<(), Status> {
+    fn count_partial(&mut self, context: &mut Context<'_>) -> Result<(), Status> {
         let expected_bytes = self.decoder.expected_bytes()?;
         self.is_counted = true;
         self.stream.with(|shared, id| {
-            shared.expect(id, expected_bytes);
+            shared.expect(id, expected_bytes, context);
             shared.memory.hold(id, self.decoder.capacity_bytes(), self.decoder.partial_bytes())
         })
     }

@@ -10,7 +10,6 @@
 
 mod accept;
 mod acceptor;
-mod allowance;
 pub mod connections;
 pub mod descriptors;
 mod dial;
@@ -25,15 +24,16 @@ pub mod page;
 mod protocol;
 mod rejected;
 mod staggered;
+mod tally;
 pub mod turn;
 mod write_timeout;
 
 pub use accept::{Endpoint, accept, shutdown_signal};
 pub use acceptor::TlsAcceptor;
-pub use allowance::{Allowance, FairShare, Holder, Share, leaves_reserve};
 pub use dial::{Dialer, resolve};
 pub use edge::{ELEMENTS_INLINE_MAX, Edge, blocking, blocking_if};
 pub use keepalive::enable_keepalive;
 pub use protocol::{Accepted, TlsMode, open_stream};
 pub use rejected::Rejections;
+pub use tally::{Tallied, Tally};
 pub use write_timeout::WriteTimeout;

@@ -417,13 +417,13 @@ impl Handle {
     }
 
     /// A new watch stream.
-    pub fn watch(&self) -> WatchStream {
-        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids, Delivery::Immediate)
+    pub fn watch(&self, flow: &fair::Flow) -> WatchStream {
+        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids, flow, Delivery::Immediate)
     }
 
     /// A new watch stream whose events may wait a few milliseconds, and whose revisions may share responses.
-    pub fn batched_watch(&self) -> WatchStream {
-        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids, Delivery::Batched)
+    pub fn batched_watch(&self, flow: &fair::Flow) -> WatchStream {
+        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids, flow, Delivery::Batched)
     }
 
     fn timed_out(&self, started: Instant) -> Unavailable {

@@ -2,16 +2,10 @@
 //!
 //! A request that needs several takes [`Shares::responses`] first.
 
+use fair::memory::{ENTRIES, RESPONSES};
 use fair::{Backlog, Flow, Grant, Limits, Scheduler};
 use net::descriptors::FORWARDS;
 use std::time::Duration;
-
-/// The memory for long responses, without the reserve.
-pub const BUDGET_BYTES: usize = 128 << 20;
-
-/// A txn on the largest value is cheap, and the guarantee covers two lists.
-const RESPONSES: Limits =
-    Limits { shared: BUDGET_BYTES, reserve: BUDGET_BYTES / 4, guarantee: 1 << 20, cheap: 4 << 20, alternates: false };
 
 /// In the store's unit of work, about a microsecond. A small put costs 8.
 const WRITES: Limits = Limits { shared: 10_240, reserve: 4_096, guarantee: 256, cheap: 256, alternates: false };
@@ -53,7 +47,7 @@ impl Default for Shares {
             reads: Scheduler::new("reads", slots((2 * processors).min(64), 8)),
             uncached: Scheduler::new("uncached", slots(8, 4)),
             forwards: Scheduler::new("forwards", slots(forwards - forwards / 4, forwards / 4)),
-            responses: Scheduler::new("responses", RESPONSES),
+            responses: Scheduler::new("responses", RESPONSES.limits()),
             snapshots: Scheduler::new("snapshots", slots(8, 4)),
         }
     }
@@ -155,7 +149,7 @@ pub(crate) fn write_cost(work: usize, entry_bytes: usize, response_bytes: usize)
 /// follower waits for up to two of each, and the factor leaves as much again for their variance.
 pub(crate) fn write_window(latency: Duration, is_alone: bool) -> usize {
     let window = usize::try_from(4 * latency.as_micros()).unwrap_or(usize::MAX).max(WRITES.shared);
-    window.saturating_mul(if is_alone { ALONE_FACTOR } else { 1 }).min(WRITE_WINDOW_MAX)
+    window.saturating_mul(if is_alone { ALONE_FACTOR } else { 1 }).min(ENTRIES.scale(WRITE_WINDOW_MAX))
 }
 
 #[cfg(test)]
@@ -177,7 +171,7 @@ mod tests {
         drop(reservation);
         assert_eq!((shares.reads.used(), shares.responses.used()), (1, 100));
         drop(finish);
-        drop(testkit::in_time("the whole budget", shares.responses.acquire(&flow, BUDGET_BYTES)).await);
+        drop(testkit::in_time("the whole budget", shares.responses.acquire(&flow, RESPONSES.limits().shared)).await);
         assert_eq!(shares.reads.used(), 0);
     }
 

@@ -65,7 +65,7 @@ impl Outbox {
     pub fn send(&self, message: Message) -> Result<(), Refused> {
         let cost = cost(&message);
         let waiting = self.waiting_bytes.fetch_add(cost, Ordering::Relaxed);
-        let refused = if waiting > 0 && waiting + cost > STREAM_QUEUE_BYTES_MAX {
+        let refused = if waiting > 0 && waiting + cost > fair::memory::ENTRIES.scale(STREAM_QUEUE_BYTES_MAX) {
             Refused::Full
         } else {
             match self.sender.try_send(message) {

@@ -72,7 +72,7 @@ impl Connection {
         let routed = self.routes.begin(Kind::Lasting, metadata, 0)?;
         // The large futures are boxed, so that each stream holds only its own.
         match method.path {
-            path::WATCH => watches.serve(routed.route, metadata, messages).await,
+            path::WATCH => watches.serve(routed.route, self.flow(metadata), metadata, messages).await,
             path::LEASE_KEEP_ALIVE => Box::pin(renewals::relay(upstream, routed.route, metadata, messages)).await,
             path::SNAPSHOT | path::RANGE_STREAM => {
                 let budget = (&self.budget, self.flow(metadata));
@@ -84,6 +84,10 @@ impl Connection {
 }
 
 impl Service for Connection {
+    fn flow(&self) -> Flow {
+        self.flow.clone()
+    }
+
     fn reads_trace_context(&self) -> bool {
         true
     }

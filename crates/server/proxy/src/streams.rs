@@ -113,7 +113,7 @@ pub(crate) async fn relay(
             ready = responses.ready(), if backlog_bytes > 0 => backlog_bytes = ready.map(|()| 0)?,
             response = receiver.next() => {
                 let Some(response) = response.map_err(status)? else { return Ok(()) };
-                let is_memory_short = grpc::total_unsent_bytes() > Limits::default().request_memory_bytes_max;
+                let is_memory_short = grpc::total_unsent_bytes() > fair::memory::CALLS.bytes();
                 if backlog_bytes > if is_memory_short { SHORT_BYTES_MAX } else { BACKLOG_BYTES_MAX } {
                     let message = "grpc-proxy: the client does not read the responses of this stream";
                     return Err(Status::new(Code::Unavailable, message));

@@ -103,7 +103,13 @@ impl Watches {
     }
 
     /// Serves one stream. The next request is read when the client has received the response to the previous one.
-    pub async fn serve(&self, route: Route, metadata: &Metadata, messages: Messages<'_>) -> Result<(), Status> {
+    pub async fn serve(
+        &self,
+        route: Route,
+        flow: fair::Flow,
+        metadata: &Metadata,
+        messages: Messages<'_>,
+    ) -> Result<(), Status> {
         let Messages { mut requests, responses } = messages;
         responses.ready().await?;
         let user = self.user(metadata);
@@ -111,7 +117,7 @@ impl Watches {
         let membership =
             self.join(route, user.map_or_else(|| Caller::Token(metadata.token.clone()), Caller::User), metadata);
         let (queue, mut deliveries) = Queue::new();
-        membership.send(Command::Open(membership.stream, queue));
+        membership.send(Command::Open(membership.stream, queue, flow));
         let (mut has_more, mut is_waiting) = (true, false);
         loop {
             tokio::select! {

@@ -1,19 +1,18 @@
 //! Builds HTTP responses, and reads the bodies of requests.
 
 use bytes::Bytes;
+use fair::Holding;
+use fair::memory::V2_REQUESTS;
 use futures_util::{Stream, TryStreamExt};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use net::page::{self, Body, full_body};
-use net::{Allowance, FairShare};
 use node::Handle;
 use std::io;
 use std::time::Duration;
 
-/// The memory for bodies that are being received or served.
-static UNFINISHED: Allowance = Allowance::new(256 << 20);
 /// A request is refused if no part of its body arrives for this long. Nothing else ends it after a half-close.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -70,8 +69,8 @@ pub(crate) fn content_type(headers: &HeaderMap) -> String {
 }
 
 /// Reads a request's body, which counts until the share is dropped. The error is a message for the client.
-pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<(Vec<u8>, FairShare), String> {
-    let (mut received, mut share) = (Vec::new(), UNFINISHED.fair_share());
+pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<(Vec<u8>, Holding), String> {
+    let (mut received, mut share) = (Vec::new(), V2_REQUESTS.holding());
     let stalled = |_| "the rest of the request did not arrive".to_owned();
     while let Some(frame) = tokio::time::timeout(STALL_TIMEOUT, body.frame()).await.map_err(stalled)? {
         let data = frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default();
@@ -79,7 +78,7 @@ pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<(Vec<u8>, F
         if length > bytes_max {
             return Err("http: POST too large".to_owned());
         }
-        if !share.set(length) {
+        if !share.try_set(length) {
             return Err("too many bytes of unfinished requests on all connections; try again later".to_owned());
         }
         received.extend_from_slice(&data);
@@ -101,6 +100,6 @@ mod tests {
         let errors: Vec<String> = errors.into_iter().map(|outcome| outcome.map(drop).unwrap_err()).collect();
         assert_eq!(errors[..2], ["the rest of the request did not arrive"; 2]);
         assert!(errors[2].starts_with("too many bytes"), "{errors:?}");
-        assert_eq!(UNFINISHED.used_bytes(), 0);
+        assert_eq!(V2_REQUESTS.scheduler().used(), 0);
     }
 }

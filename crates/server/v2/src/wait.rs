@@ -273,7 +273,7 @@ impl Waiter {
             let Filter { path, is_recursive } = &self.filter;
             let range_end = if *is_recursive { path.descendants().1 } else { Default::default() };
             let (key, start_revision) = (path.key().clone(), self.next);
-            let watch = self.handle.watch();
+            let watch = self.handle.watch(&self.flow);
             // The range includes siblings with longer names. The caller is checked for each change instead.
             watch.create(Caller::root(), WatchCreateRequest { key, range_end, start_revision, ..Default::default() });
             watch

@@ -70,12 +70,13 @@ impl Connection {
     }
 
     /// Lowers the receive window of all present and future streams to `bytes`, until [`Connection::widen_window`].
-    /// Returns false, and does nothing, if it was lowered before.
+    /// Returns false, and does nothing, if it is that low already.
     ///
     /// Only the configured window is enforced, because data may be in flight.
     pub fn narrow_windows(&mut self, bytes: u32) -> bool {
-        assert!(bytes < self.config.stream_window_bytes);
-        if self.withheld_bytes > 0 || self.failure.is_some() {
+        // A stream that was widened before a second narrowing stays short of the configured window by the difference.
+        assert!(bytes <= self.config.stream_window_bytes / 4);
+        if self.withheld_bytes >= self.config.stream_window_bytes - bytes || self.failure.is_some() {
             return false;
         }
         self.withheld_bytes = self.config.stream_window_bytes - bytes;

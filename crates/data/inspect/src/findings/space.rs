@@ -14,6 +14,9 @@ use crate::words::{count, duration, list};
 /// The shares of the quota at which a warning begins, and at which it becomes critical.
 const QUOTA_WARNING: f64 = 0.8;
 const QUOTA_CRITICAL: f64 = 0.95;
+/// The same for the index and the memory limit. Floods can take the rest beside the first.
+const INDEX_WARNING: f64 = 0.25;
+const INDEX_CRITICAL: f64 = 0.5;
 /// A history is long from this many revisions on, if it also has [`REVISIONS_PER_KEY_MIN`].
 const REVISIONS_MIN: u64 = 10_000;
 const REVISIONS_PER_KEY_MIN: u64 = 10;
@@ -98,6 +101,21 @@ pub(super) fn quota(cluster: &Cluster<'_>) -> Vec<Finding> {
         ("Writes are refused at the quota. Compact the history, or find the largest prefixes", DU)
     };
     vec![finding("quota", severity, summary, evidence, next)]
+}
+
+pub(super) fn index_memory(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let share = |it: &Observation| it.index_bytes as f64 / it.memory_limit_bytes as f64;
+    let limited = cluster.observed().filter(|(_, it)| it.memory_limit_bytes > 0 && share(it) >= INDEX_WARNING);
+    let Some((member, fullest)) = limited.max_by(|(_, a), (_, b)| share(a).total_cmp(&share(b))) else {
+        return Vec::new();
+    };
+    let severity = if share(fullest) >= INDEX_CRITICAL { Critical } else { Warning };
+    let summary = format!("the index of the keys takes {:.0} % of the memory limit", 100.0 * share(fullest));
+    let (size, limit, keys) = (si(fullest.index_bytes), si(fullest.memory_limit_bytes), count(fullest.keys, "key"));
+    let evidence = format!("{} needs {size} of {limit} for {keys} and their history", member.name);
+    let advice = "A member can run out of memory under load. Raise the limit and restart it, or delete keys and compact \
+                  the history. To find the prefixes with the most keys";
+    vec![finding("index-memory", severity, summary, evidence, (advice, DU))]
 }
 
 pub(super) fn compaction(cluster: &Cluster<'_>) -> Vec<Finding> {

@@ -5,6 +5,8 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use fair::Holding;
+use fair::memory::CONSOLE_REQUESTS;
 use gateway::Gateway;
 use grpc::HttpBody;
 use http::request::Parts;
@@ -12,7 +14,6 @@ use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Limited};
 use k8s::{Decoded, Secrets, View};
 use net::page::{error, full_body, json, method_not_allowed};
-use net::{Allowance, FairShare};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -23,10 +24,8 @@ pub(super) const PATH: &str = "/decode";
 /// A request has a key and two values in base64.
 const REQUEST_SIZE_FACTOR: usize = 4;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-const BODIES_BYTES_MAX: usize = 64 << 20;
+const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// The memory for requests that are incomplete, or wait for the decoder.
-static BODIES: Allowance = Allowance::new(BODIES_BYTES_MAX);
 /// One request is decoded at a time, because an object takes many times its size in memory.
 static DECODER: Semaphore = Semaphore::const_new(1);
 
@@ -53,8 +52,8 @@ pub(super) async fn answer(
         return method_not_allowed("POST").map(full_body);
     }
     let invalid = |cause: String| error(StatusCode::BAD_REQUEST, &format!("invalid request: {cause}")).map(full_body);
-    let bytes_max = request_bytes_max.saturating_mul(REQUEST_SIZE_FACTOR).min(BODIES_BYTES_MAX / 4);
-    let mut share = BODIES.fair_share();
+    let bytes_max = request_bytes_max.saturating_mul(REQUEST_SIZE_FACTOR).min(BODY_BYTES_MAX);
+    let mut share = CONSOLE_REQUESTS.holding();
     let reading = read(body, bytes_max, &mut share);
     let arguments = match tokio::time::timeout(BODY_TIMEOUT, reading).await {
         Ok(Ok(Some(arguments))) => arguments,
@@ -80,11 +79,11 @@ pub(super) async fn answer(
 }
 
 /// Returns `None` if `share` cannot grow to the size of the body.
-async fn read(body: HttpBody, bytes_max: usize, share: &mut FairShare) -> Result<Option<Arguments>, String> {
+async fn read(body: HttpBody, bytes_max: usize, share: &mut Holding) -> Result<Option<Arguments>, String> {
     let (mut body, mut received) = (Limited::new(body, bytes_max), Vec::new());
     while let Some(frame) = body.frame().await {
         received.extend_from_slice(&frame.map_err(|cause| cause.to_string())?.into_data().unwrap_or_default());
-        if !share.set(received.len()) {
+        if !share.try_set(received.len()) {
             return Ok(None);
         }
     }
@@ -130,9 +129,10 @@ mod tests {
     #[tokio::test]
     async fn bodies_are_refused_while_others_hold_the_memory() {
         let body = || full_body(json!({ "value": "A".repeat(2 << 20) }).to_string().into());
-        let is_read = async || read(body(), usize::MAX, &mut BODIES.fair_share()).await.unwrap().is_some();
-        let mut others = BODIES.share();
-        assert!(others.set(BODIES_BYTES_MAX) && !is_read().await);
+        let is_read = async || read(body(), usize::MAX, &mut CONSOLE_REQUESTS.holding()).await.unwrap().is_some();
+        let mut others = [(); 2].map(|()| CONSOLE_REQUESTS.holding());
+        let limits = CONSOLE_REQUESTS.limits();
+        assert!(others[0].try_set(limits.shared) && others[1].try_set(limits.reserve) && !is_read().await);
         drop(others);
         assert!(is_read().await);
     }

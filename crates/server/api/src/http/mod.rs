@@ -53,7 +53,7 @@ pub struct Site {
     listener: Listener,
     handle: Handle,
     transport: Transport,
-    client: Client,
+    pub(crate) client: Client,
     /// `None` if the gateway is disabled (`--enable-grpc-gateway=false`).
     gateway: Option<Gateway>,
     /// The gateway of the console, if that is enabled.

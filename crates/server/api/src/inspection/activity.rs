@@ -62,9 +62,10 @@ pub(super) fn of_member(handle: &Handle, request: ActivityRequest, user: &str) -
 /// The waiting requests, added up over the connections of each client.
 fn delayed(handle: &Handle) -> Vec<Delay> {
     let mut sums: BTreeMap<_, (u32, f64)> = BTreeMap::new();
-    for backlog in [handle.shares().backlogs(), handle.passwords().backlogs(), handle.tokens().backlogs()].concat() {
+    let logins = [handle.passwords().backlogs(), handle.tokens().backlogs()].concat();
+    for backlog in [handle.shares().backlogs(), fair::memory::backlogs(), logins].concat() {
         let (requests, waited) = sums.entry((backlog.flow.to_string(), backlog.resource)).or_default();
-        *requests += backlog.requests as u32;
+        *requests = requests.saturating_add(backlog.requests.try_into().unwrap_or(u32::MAX));
         *waited = waited.max(backlog.waited.as_secs_f64());
     }
     let delays = sums.into_iter().map(|((client, resource), (requests, waited))| Delay {

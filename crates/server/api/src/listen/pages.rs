@@ -70,7 +70,7 @@ pub(super) async fn serve(
     let mut connection = pin!(connection);
     // Disconnects and protocol errors are not logged. At shutdown, requests in flight are still answered.
     tokio::select! {
-        _ended = half_close.run(connection.as_mut(), |connection| connection.graceful_shutdown()) => {}
+        _ended = site.flow().scope(half_close.run(connection.as_mut(), |it| it.graceful_shutdown())) => {}
         () = stop => {
             connection.as_mut().graceful_shutdown();
             let _ended = tokio::time::timeout(limits.stop_timeout, connection).await;
@@ -88,6 +88,10 @@ pub(super) async fn closing(listener: Listener, handle: &Handle, stopped: watch:
 
 impl Service for Site {
     const HAS_GRPC: bool = false;
+
+    fn flow(&self) -> fair::Flow {
+        self.client.flow.clone()
+    }
 
     fn find(&self, _: &str) -> Result<Method, Status> {
         Err(no_grpc())

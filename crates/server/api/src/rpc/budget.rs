@@ -4,7 +4,7 @@
 //! and then written in pieces of [`PIECE_BYTES`] ([`StreamedRange`]). The result of a txn, the previous values of a
 //! deletion or put, and lists of leases or their keys exist as a whole ([`BufferedResponse`]).
 //!
-//! Both kinds reserve their peak memory from [`BUDGET_BYTES`], wait while it is exhausted, and release what they no
+//! Both kinds reserve their peak memory from [`RESPONSES`], wait while it is exhausted, and release what they no
 //! longer need. A client that stops reading cannot take the reserve. If others wait nevertheless, the edge cancels
 //! its responses.
 
@@ -12,9 +12,9 @@ use super::answer::{failed, read_error, status_of};
 use super::gate::Permit;
 use bytes::Bytes;
 use disk::OsDisk;
+use fair::memory::{CALLS, RESPONSES};
 use fair::{Flow, Grant};
 use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
-use node::shares::BUDGET_BYTES;
 use node::shares::Length;
 use node::{Handle, View, metrics};
 use proto::etcdserverpb::RangeRequest;
@@ -24,14 +24,12 @@ use store::{Header, LongRange};
 
 /// A response up to this size is built at once.
 pub const INLINE_BYTES_MAX: usize = 1 << 20;
-/// When clients have this many unread bytes in total, [`INLINE_BYTES_MIN`] applies instead.
-pub const UNREAD_BYTES_MAX: usize = 64 << 20;
 /// A response up to this size is built at once even under memory pressure.
 pub const INLINE_BYTES_MIN: usize = 4 << 10;
 /// The size of the pieces of a large response. Two are in memory at a time, and a single value may exceed this size.
 pub const PIECE_BYTES: usize = 256 << 10;
 /// The response size limit of a txn, deletion or put. A request that would exceed it is refused before it is proposed.
-pub const WHOLE_BYTES_MAX: usize = BUDGET_BYTES / 2;
+pub const WHOLE_BYTES_MAX: usize = 64 << 20;
 
 /// A read with more work than this, in keys, runs on the blocking pool, so that it does not stall the edge thread.
 pub(super) const WORK_INLINE_MAX: usize = 256;
@@ -41,9 +39,9 @@ pub(super) fn is_long(view: &View, request: &RangeRequest) -> bool {
     view.range_work(request) > WORK_INLINE_MAX
 }
 
-/// The current size limit for a response that is built at once.
+/// The current size limit for a response that is built at once. It is lower while clients have much unread.
 pub(super) fn inline_bytes_max() -> usize {
-    if total_unsent_bytes() < UNREAD_BYTES_MAX { INLINE_BYTES_MAX } else { INLINE_BYTES_MIN }
+    if total_unsent_bytes() < CALLS.bytes() / 8 { INLINE_BYTES_MAX } else { INLINE_BYTES_MIN }
 }
 
 /// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
@@ -145,9 +143,11 @@ pub(super) async fn reserve_temporary(permit: &Permit<'_>, bytes: usize) -> Opti
 /// Reserves memory for a response that is built as a whole, unless it is small. The reservation is twice its size,
 /// because the decoded and encoded forms briefly coexist.
 pub(super) async fn reserve_response(permit: &Permit<'_>, bytes: usize) -> Result<Option<Grant>, Status> {
-    if bytes > WHOLE_BYTES_MAX {
+    // A response that exceeds the share is built alone.
+    let bytes_max = WHOLE_BYTES_MAX.min(2 * RESPONSES.limits().shared);
+    if bytes > bytes_max {
         let text = format!(
-            "etcdserver: the response would have {bytes} bytes, which exceeds the limit of {WHOLE_BYTES_MAX} for a txn, put or delete; \
+            "etcdserver: the response would have {bytes} bytes, which exceeds the limit of {bytes_max} for a txn, put or delete; \
              request less data, or use a separate range request"
         );
         return Err(Status::new(Code::ResourceExhausted, text));
@@ -210,6 +210,8 @@ impl LongMessage for BufferedResponse {
 mod tests {
     use super::*;
     use node::shares::Shares;
+
+    const BUDGET_BYTES: usize = 128 << 20;
 
     #[tokio::test]
     async fn unread_response_reserves_only_its_encoded_size() {

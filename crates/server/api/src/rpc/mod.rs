@@ -255,6 +255,10 @@ fn unknown(path: &str) -> Status {
 }
 
 impl Service for Router {
+    fn flow(&self) -> fair::Flow {
+        self.client.last_flow()
+    }
+
     fn reads_trace_context(&self) -> bool {
         traces::is_enabled()
     }

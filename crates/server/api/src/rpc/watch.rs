@@ -47,7 +47,8 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     if matches!(access.credentials, Credentials::Token(_)) && !handle.is_auth_enabled() {
         Box::pin(access.catch_up()).await;
     }
-    let mut watching = if inbound.allows_batches() { handle.batched_watch() } else { handle.watch() };
+    let mut watching =
+        if inbound.allows_batches() { handle.batched_watch(access.flow) } else { handle.watch(access.flow) };
     // A client that has closed its sending side still receives events.
     let mut is_inbound_open = true;
     let mut is_writable = false;

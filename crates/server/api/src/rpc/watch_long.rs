@@ -106,7 +106,7 @@ pub(super) struct Pieces {
 
 impl Pieces {
     pub fn open(Actor { handle, flow, .. }: &Actor) -> Pieces {
-        Pieces { stream: handle.watch(), handle: handle.clone(), flow: flow.clone(), rest: None }
+        Pieces { stream: handle.watch(flow), handle: handle.clone(), flow: flow.clone(), rest: None }
     }
 
     /// The next response, which may have no events; `None` when the member stops. Not cancel safe.

@@ -239,16 +239,25 @@ async fn a_long_response_whose_deadline_passes_is_reset() {
 
 #[tokio::test(start_paused = true)]
 async fn without_request_memory_only_small_requests_on_quiet_connections_are_served() {
-    let server = Server::new(Limits { request_memory_bytes_max: 0, ..Limits::default() });
+    static NONE: fair::memory::Share = fair::memory::Share::new("none", 0, 0);
+    let _taken = NONE.scheduler().try_acquire(&fair::Flow::default(), 1);
+    let server = Server::new(Limits {
+        calls: &NONE,
+        uploads: &NONE,
+        stall_timeout: Duration::from_secs(9),
+        ..Limits::default()
+    });
     let exhausted = |(code, message): (String, String)| code == "8" && message.contains("too much memory");
     let mut busy = Client::new(server.connect()).await;
-    let _open: Vec<_> = (0..16).map(|_| busy.begin("/test.Echo/Unary", &[])).collect();
+    let _open: Vec<_> = (0..40).map(|_| busy.begin("/test.Echo/Unary", &[])).collect();
     assert!(exhausted(busy.begin("/test.Echo/Unary", &[]).answer().await.grpc()));
 
     let mut quiet = Client::new(server.connect()).await;
-    assert!(exhausted(quiet.begin("/test.Echo/Unary", &[("token", &"t".repeat(10_000))]).answer().await.grpc()));
+    assert!(exhausted(quiet.begin("/test.Echo/Unary", &[("token", &"t".repeat(90_000))]).answer().await.grpc()));
     assert!(exhausted(quiet.call("/test.Echo/Unary", &[], frame(&[1; 200_000])).await.grpc()));
+    let sent = tokio::time::Instant::now();
     assert_eq!(quiet.call("/test.Echo/Unary", &[], frame(&[1; 30_000])).await.body, frame(&[1; 30_000]));
+    assert_eq!(sent.elapsed(), Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]

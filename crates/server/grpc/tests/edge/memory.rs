@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use fair::memory::Share;
 use grpc::Limits;
 use testkit::http2::{Call, Client, flagged, frame};
 use tokio::time::{Instant, sleep};
@@ -14,12 +15,15 @@ use crate::service::{Server, gzip};
 const MIB: usize = 1 << 20;
 const QUEUE: &str = "/test.Echo/Queue";
 
-/// All tests of the process share the memory. These run one at a time, and leave half of the default limit to others.
+static CALLS: Share = Share::new("calls", 160 * MIB, 1);
+static UPLOADS: Share = Share::new("uploads", 96 * MIB, 1).with_reserve(4, MIB);
+
+/// The tests have the same shares, so they run one at a time.
 fn run<F: Future<Output = ()>>(test: impl FnOnce(Server) -> F) {
     static EXCLUSIVE: Mutex<()> = Mutex::new(());
     let _exclusive = EXCLUSIVE.lock();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-    let limits = Limits { request_memory_bytes_max: 256 * MIB, serves_http: true, ..Limits::default() };
+    let limits = Limits { calls: &CALLS, uploads: &UPLOADS, serves_http: true, ..Limits::default() };
     runtime.block_on(test(Server::new(limits)));
 }
 
@@ -54,6 +58,7 @@ async fn check_flood_waits(mut server: Server, body: Vec<u8>) {
     let calls = flood(&mut client, QUEUE, 260, body);
     let held = begun(&mut server).await;
     assert!((64..=96).contains(&held), "{held} MiB");
+    assert!(UPLOADS.scheduler().backlogs()[0].requests > 150);
     check_bystander(&mut server).await;
 
     // Short messages on the same connection do not wait.
@@ -98,6 +103,27 @@ fn inflated_messages_of_streams_count_and_wait_for_a_limited_time() {
 }
 
 #[test]
+fn clients_that_stop_sending_lose_their_grants_to_a_bystander_and_can_still_finish() {
+    run(async |mut server| {
+        let (message, mut stalled) = (Bytes::from(frame(&vec![0; MIB])), Vec::new());
+        for _ in 0..120 {
+            let mut call = Client::new(server.connect()).await.begin("/test.Echo/Unary", &[]);
+            call.send.send_data(message.slice(..100), false).unwrap();
+            stalled.push(call);
+        }
+        assert_eq!(begun(&mut server).await, 0);
+        assert!(!UPLOADS.scheduler().backlogs().is_empty());
+        let started = Instant::now();
+        check_bystander(&mut server).await;
+        assert!(started.elapsed() < Duration::from_secs(4));
+        for mut call in stalled {
+            call.send.send_data(message.slice(100..), true).unwrap();
+            assert_eq!(call.answer().await.body.len(), message.len());
+        }
+    });
+}
+
+#[test]
 fn connections_that_fill_the_limit_leave_a_reserve() {
     run(async |mut server| {
         let mut open = Vec::new();
@@ -114,7 +140,7 @@ fn connections_that_fill_the_limit_leave_a_reserve() {
 fn the_plain_requests_of_a_connection_count_together_and_leave_a_reserve() {
     run(async |mut server| {
         let mut open = Vec::new();
-        for expected in [224, 3, 3, 2] {
+        for expected in [224, 4, 3, 2] {
             let mut client = Client::new(server.connect()).await;
             let request = || http::Request::patch("http://localhost/").body(()).unwrap();
             open.extend((0..300).map(|_| client.send(request(), true)));

@@ -36,7 +36,7 @@ pub const FLOOD_BYTES: usize = 16 * 1024;
 const BUFFER_BYTES: usize = 256 * 1024;
 
 /// The memory for the bodies of PATCH requests.
-static BODIES: net::Allowance = net::Allowance::new(256 << 20);
+static BODIES: fair::memory::Share = fair::memory::Share::new("bodies", 256 << 20, 1);
 
 pub struct Echo {
     /// The Queue method holds its request until this is closed.
@@ -169,8 +169,8 @@ impl Service for Echo {
         if request.method() == http::Method::PUT {
             return http::Response::new(request.into_body());
         }
-        let mut share = BODIES.fair_share();
-        if request.method() == http::Method::PATCH && share.set(1 << 20) {
+        let mut share = BODIES.holding();
+        if request.method() == http::Method::PATCH && share.try_set(1 << 20) {
             let _hanging = Hanging::begin(&self.hanging);
             return pending().await;
         }

@@ -3,6 +3,7 @@
 //! Their size is bounded, because clients could otherwise exhaust memory while the leader is unresponsive. A proposal
 //! without a copy is not retried.
 
+use fair::memory::ENTRIES;
 use member::core::Proposal;
 use member::limits;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,7 +23,7 @@ impl RetryBuffer {
     /// Retains a copy of a proposal, unless that exceeds the limit.
     pub(super) fn retain(&self, proposal: &Proposal) -> Option<Retained<'_>> {
         let cost = cost(proposal);
-        if self.0.fetch_add(cost, Ordering::Relaxed) + cost > limits::KEPT_PROPOSAL_BYTES_MAX {
+        if self.0.fetch_add(cost, Ordering::Relaxed) + cost > ENTRIES.scale(limits::KEPT_PROPOSAL_BYTES_MAX) {
             self.0.fetch_sub(cost, Ordering::Relaxed);
             return None;
         }
@@ -39,7 +40,7 @@ impl Drop for Retained<'_> {
 /// The fixed overhead also bounds the number of copies. All of them are retried at once, and must fit into Core's
 /// queue.
 fn cost(proposal: &Proposal) -> usize {
-    proposal.data.len() + limits::KEPT_PROPOSAL_BYTES_MAX / limits::HELD_PROPOSALS_MAX
+    proposal.data.len() + ENTRIES.scale(limits::KEPT_PROPOSAL_BYTES_MAX) / limits::HELD_PROPOSALS_MAX
 }
 
 #[cfg(test)]

@@ -30,6 +30,8 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings,
     table.proposals_applied.set(saturating_i64(status.applied.0));
     table.proposals_committed.set(saturating_i64(status.commit.0));
     table.quota.set(settings.quota_bytes.map_or(0, saturating_i64));
+    table.memory_limit.set(fair::memory::Size::current().limit_bytes.map_or(0, saturating_i64));
+    table.index_memory.set(saturating_i64(view.index_bytes() as u64));
     set_info(&table.server_id, &[&me]);
     set_info(&table.server_version, &[version::SERVER]);
     table.cluster_version.reset();

@@ -29,6 +29,8 @@ pub(super) struct Table {
     pub(super) reads_failed: IntCounter,
     pub(super) reads_slow: IntCounter,
     pub(super) quota: IntGauge,
+    pub(super) memory_limit: IntGauge,
+    pub(super) index_memory: IntGauge,
     pub(super) alarms: IntGaugeVec,
     pub(super) range_success: Arc<Histogram>,
     pub(super) range_failure: Arc<Histogram>,
@@ -143,6 +145,14 @@ impl Table {
                 "The total number of pending read indexes not in sync with leader's or timed out read index requests.",
             ),
             quota: registry.gauge("etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes."),
+            memory_limit: registry.gauge(
+                "quorate_memory_limit_bytes",
+                "The memory from which the member sizes its buffers, or 0 without a limit.",
+            ),
+            index_memory: registry.gauge(
+                "quorate_index_memory_bytes",
+                "The estimated memory of the index of the keys and their history.",
+            ),
             alarms: registry.gauges(
                 "etcd_debugging_server_alarms",
                 "Alarms for every member in cluster. 1 for 'server_id' label with current ID. 2 for 'alarm_type' label \

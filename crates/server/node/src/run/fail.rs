@@ -149,7 +149,7 @@ impl Fatal {
     pub fn queue(&self, bytes: usize) -> Option<Queued> {
         let before = self.queued_bytes.fetch_add(bytes, Ordering::Relaxed);
         let queued = Queued { bytes, total: self.queued_bytes.clone() };
-        (before + bytes <= limits::PROPOSAL_BYTES_MAX).then_some(queued)
+        (before + bytes <= fair::memory::ENTRIES.scale(limits::PROPOSAL_BYTES_MAX)).then_some(queued)
     }
 
     /// Retries `write` while the disk is full. A retry must overwrite anything that a failed attempt has written.

@@ -4,6 +4,8 @@ use super::fail::Fatal;
 use super::hub_queue::{Delivery, HubInput, HubQueue, HubReceiver};
 use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
+use fair::memory::WATCHERS;
+use fair::{Flow, Holding};
 use member::hub::{Hub, Response, Settings, StreamId};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::collections::{HashMap, VecDeque};
@@ -24,11 +26,18 @@ const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval at which the Views of long responses are replaced with the latest one.
 const ADVANCE_INTERVAL: Duration = Duration::from_secs(1);
 
+struct Stream {
+    sender: mpsc::UnboundedSender<Vec<Response>>,
+    views: StreamViews,
+    /// The memory of its watchers.
+    memory: Holding,
+}
+
 /// Hub, its queue, and the response channel of each stream.
 pub(super) struct HubWorker {
     pub hub: Hub<disk::OsDisk>,
     pub queue: HubReceiver,
-    streams: HashMap<StreamId, (mpsc::UnboundedSender<Vec<Response>>, StreamViews)>,
+    streams: HashMap<StreamId, Stream>,
     /// The streams that may hold Views for long responses.
     holding: HashMap<StreamId, StreamViews>,
     /// The published View. Store queues no updates while no stream is open.
@@ -56,19 +65,23 @@ impl HubWorker {
     pub fn process(&mut self, input: HubInput) -> Result<(), member::Fault> {
         let hub = &mut self.hub;
         match input {
-            HubInput::Open(stream, sender, views, delivery) => {
+            HubInput::Open(stream, sender, views, delivery, flow) => {
                 // If other streams are open, every published View has also been queued.
                 if self.streams.is_empty() {
                     hub.refresh(View::clone(&self.published.load()));
                 }
-                self.streams.insert(stream, (sender, views));
+                self.streams
+                    .insert(stream, Stream { sender, views, memory: WATCHERS.scheduler().lasting_holding(flow) });
                 hub.open(stream);
                 if delivery == Delivery::Batched {
                     self.has_batched = true;
                     hub.batch(stream);
                 }
             }
-            HubInput::Create(stream, request, caller) => hub.create_as(stream, &request, caller),
+            HubInput::Create(stream, request, caller) => {
+                let admit = |bytes| self.streams.get_mut(&stream).is_some_and(|it| it.memory.try_set(bytes));
+                hub.create_if(stream, &request, caller, admit);
+            }
             HubInput::Cancel(stream, watch_id) => hub.cancel(stream, watch_id),
             HubInput::Progress(stream) => hub.progress(stream),
             HubInput::Credit(stream, responses, bytes) => {
@@ -102,7 +115,7 @@ impl HubWorker {
     /// Sends all ready responses to their streams, as one batch for each.
     pub fn send_responses(&mut self) {
         for source in self.hub.take_sources() {
-            if let Some((_, views)) = self.streams.get(&source.stream) {
+            if let Some(Stream { views, .. }) = self.streams.get(&source.stream) {
                 self.holding.entry(source.stream).or_insert_with(|| views.clone()).push(source);
             }
         }
@@ -112,7 +125,10 @@ impl HubWorker {
             batches.entry(stream).or_default().push(response);
         }
         for (stream, batch) in batches {
-            if let Some((sender, _)) = self.streams.get(&stream) {
+            if let Some(Stream { sender, memory, .. }) = self.streams.get_mut(&stream) {
+                if batch.iter().any(|response| response.canceled) {
+                    memory.set(self.hub.watcher_bytes(stream));
+                }
                 // If the client has disconnected, its `Close` follows.
                 let _ = sender.send(batch);
             }
@@ -202,14 +218,14 @@ pub struct WatchStream {
 const CREDIT_EVERY: usize = member::limits::WATCH_RESPONSES_MAX / 2;
 
 impl WatchStream {
-    pub(crate) fn open(hub: HubQueue, ids: &AtomicU64, delivery: Delivery) -> WatchStream {
+    pub(crate) fn open(hub: HubQueue, ids: &AtomicU64, flow: &Flow, delivery: Delivery) -> WatchStream {
         // Register before sending `Open`: later updates are then queued for Hub, and earlier ones are in the published
         // View.
         hub.register_stream(delivery);
         let id = ids.fetch_add(1, Ordering::Relaxed);
         let (sender, batches) = mpsc::unbounded_channel();
         let views = StreamViews::default();
-        hub.send(HubInput::Open(id, sender, views.clone(), delivery));
+        hub.send(HubInput::Open(id, sender, views.clone(), delivery, flow.clone()));
         WatchStream { id, hub, delivery, batches, responses: VecDeque::new(), views, taken: 0, taken_bytes: 0 }
     }
 

@@ -48,7 +48,7 @@ pub enum Delivery {
 
 /// An input for Hub.
 pub enum HubInput {
-    Open(StreamId, UnboundedSender<Vec<Response>>, StreamViews, Delivery),
+    Open(StreamId, UnboundedSender<Vec<Response>>, StreamViews, Delivery, fair::Flow),
     Create(StreamId, Box<WatchCreateRequest>, Result<Caller, Refusal>),
     Cancel(StreamId, i64),
     Progress(StreamId),

@@ -9,6 +9,7 @@
 //! to the core thread. Under load that thread does all the work, and each round takes all queued input.
 
 use super::combiner::{Combiner, Guard, Queue};
+use fair::memory::ENTRIES;
 use member::core::{Applied, Input, Proposal};
 use member::limits;
 use net::inline_poll;
@@ -148,7 +149,7 @@ impl Inbox {
         let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
         self.put(|batch| {
             let has_space = batch.messages.len() < limits::MESSAGES_MAX
-                && fits(batch.message_bytes, bytes, limits::MESSAGE_BYTES_MAX);
+                && fits(batch.message_bytes, bytes, ENTRIES.scale(limits::MESSAGE_BYTES_MAX));
             if !is_droppable || has_space {
                 batch.message_bytes += bytes;
                 batch.messages.push(message);
@@ -175,7 +176,7 @@ impl Inbox {
         };
         self.put(|batch| {
             let has_space = batch.requests.len() < limits::PROPOSALS_MAX
-                && fits(batch.request_bytes, bytes, limits::PROPOSAL_BYTES_MAX);
+                && fits(batch.request_bytes, bytes, ENTRIES.scale(limits::PROPOSAL_BYTES_MAX));
             if !has_space {
                 return Err(Full);
             }

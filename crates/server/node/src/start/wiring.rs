@@ -149,10 +149,11 @@ impl Wiring {
     /// Starts the hub thread.
     pub fn start_hub(&self) -> io::Result<HubQueue> {
         let progress_interval_ms = self.options.watch_progress_interval.as_millis() as u64;
-        let settings = hub::Settings::new(
+        let mut settings = hub::Settings::new(
             progress_interval_ms,
             self.options.settings.max_request_bytes + member::limits::GRPC_OVERHEAD_BYTES,
         );
+        settings.total_bytes = fair::memory::EVENTS.bytes();
         let (view, fatal) = (self.view.clone(), self.fatal.clone());
         let (queue, receiver) = hub_queue::new();
         spawn("hub", move || hub_loop::drive(settings, view, receiver, fatal))?;
@@ -190,7 +191,8 @@ impl Wiring {
             possible_loss: self.options.settings.possible_loss.clone(),
             slow_threshold: self.options.settings.warning_apply_duration,
         };
-        let rule = SyncRule::after(self.options.snapshot_count);
+        let mut rule = SyncRule::after(self.options.snapshot_count);
+        rule.bytes = fair::memory::ENTRIES.scale(rule.bytes as usize) as u64;
         let driver = StoreDriver::new(store, self.options.settings.member_id, committed, rule);
         let worker = store_worker::Worker::new(driver, context);
         let executor = Arc::new(StoreExecutor::new(worker, self.deferred_commits.clone(), self.fatal.clone()));

@@ -1,7 +1,7 @@
 //! The events of one or more whole revisions, encoded once for all watchers of a feed.
 
 use bytes::Bytes;
-use net::{Allowance, Share};
+use net::{Tallied, Tally};
 use prost::Message;
 use prost::encoding::{bool, int64, message};
 use proto::etcdserverpb::WatchResponse;
@@ -21,12 +21,12 @@ const CUT_BYTES: usize = 4 << 20;
 
 /// The memory of all batches and queues, and the amount above which queues must be short.
 pub(super) const QUEUED_BYTES_MAX: usize = 64 << 20;
-pub(super) static QUEUED: Allowance = Allowance::new(QUEUED_BYTES_MAX);
+pub(super) static QUEUED: Tally = Tally::new();
 
 pub(super) struct Batch {
     /// One for each fragment.
     parts: Vec<Part>,
-    share: Share,
+    memory: Tallied,
 }
 
 struct Part {
@@ -41,15 +41,15 @@ impl Batch {
     /// Encodes and removes the fragments of one response, which has an event. One response of etcd can have a thousand
     /// revisions of any size, so only its beginning is taken while the queues are above their limit.
     pub fn take(responses: &mut Vec<WatchResponse>) -> Batch {
-        let rest = if QUEUED.used_bytes() > QUEUED_BYTES_MAX { split_off(responses, CUT_BYTES) } else { Vec::new() };
+        let rest = if QUEUED.bytes() > QUEUED_BYTES_MAX { split_off(responses, CUT_BYTES) } else { Vec::new() };
         let parts: Vec<Part> = std::mem::replace(responses, rest).iter().map(Part::new).collect();
-        let mut share = QUEUED.share();
-        share.set(parts.iter().map(|part| size_of::<Part>() + part.body.len() + size_of_val(&part.events[..])).sum());
-        Batch { parts, share }
+        let memory = QUEUED
+            .count(parts.iter().map(|part| size_of::<Part>() + part.body.len() + size_of_val(&part.events[..])).sum());
+        Batch { parts, memory }
     }
 
     pub fn size_bytes(&self) -> usize {
-        self.share.bytes()
+        self.memory.bytes()
     }
 
     /// The number of events.

@@ -3,7 +3,7 @@
 use super::batch::{Batch, QUEUED, QUEUED_BYTES_MAX};
 use bytes::Bytes;
 use grpc::Status;
-use net::Share;
+use net::Tallied;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -30,7 +30,7 @@ pub(super) struct Delivery {
     pub items: Vec<Item>,
     bytes: usize,
     queued_bytes: Arc<AtomicUsize>,
-    _share: Share,
+    _memory: Tallied,
 }
 
 impl Drop for Delivery {
@@ -54,7 +54,7 @@ impl Queue {
     }
 
     pub fn is_full(&self) -> bool {
-        let bytes_max = if QUEUED.used_bytes() > QUEUED_BYTES_MAX { SHORT_BYTES_MAX } else { BYTES_MAX };
+        let bytes_max = if QUEUED.bytes() > QUEUED_BYTES_MAX { SHORT_BYTES_MAX } else { BYTES_MAX };
         self.queued_bytes.load(Ordering::Relaxed) + self.batch_bytes + size_of_val(&self.items[..]) >= bytes_max
     }
 
@@ -71,11 +71,11 @@ impl Queue {
 
     /// Passes the items to the stream.
     pub fn flush(&mut self) {
-        let (items, mut share) = (std::mem::take(&mut self.items), QUEUED.share());
-        share.set(size_of::<Delivery>() + items.capacity() * size_of::<Item>());
-        let bytes = std::mem::take(&mut self.batch_bytes) + share.bytes();
+        let items = std::mem::take(&mut self.items);
+        let memory = QUEUED.count(size_of::<Delivery>() + items.capacity() * size_of::<Item>());
+        let bytes = std::mem::take(&mut self.batch_bytes) + memory.bytes();
         self.queued_bytes.fetch_add(bytes, Ordering::Relaxed);
-        let delivery = Delivery { items, bytes, queued_bytes: self.queued_bytes.clone(), _share: share };
+        let delivery = Delivery { items, bytes, queued_bytes: self.queued_bytes.clone(), _memory: memory };
         // The stream may have ended. Its command to close is then on its way.
         let _ = self.sender.send(Box::new(delivery));
     }

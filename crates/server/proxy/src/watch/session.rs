@@ -34,7 +34,7 @@ const RESPONSES_PER_FLUSH_MAX: usize = 16;
 const VERSION_BYTES_MAX: usize = 32;
 
 pub(super) enum Command {
-    Open(StreamId, Queue),
+    Open(StreamId, Queue, fair::Flow),
     /// A request, and the token with which it was made.
     Request(StreamId, Box<WatchRequest>, Option<Bytes>),
     Resume(StreamId),
@@ -161,7 +161,7 @@ impl Session {
 
     fn on_command(&mut self, command: Command) {
         match command {
-            Command::Open(stream, queue) => self.table.open(stream, queue),
+            Command::Open(stream, queue, flow) => self.table.open(stream, queue, flow),
             Command::Request(stream, request, token) => {
                 // Only the token of a new watch has been checked.
                 if self.table.request(stream, *request) {

@@ -20,9 +20,10 @@ use super::batch::Batch;
 use super::queue::{Item, Queue};
 use crate::metrics::METRICS;
 use crate::upstream::encode;
+use fair::memory::Share;
+use fair::{Flow, Holding};
 use feeds::{Feed, FeedId, Feeds, Range, Subscriber};
 use grpc::{Code, Status};
-use net::{Allowance, Share};
 use progress::Progress;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
@@ -34,12 +35,9 @@ type WatchId = i64;
 
 /// The id in a response that concerns no single watcher.
 const NO_WATCHER: WatchId = -1;
-/// The memory of all watchers. One stream may use half of it.
+/// The memory of all watchers, without the reserve. One stream may use half of it.
 const WATCHERS_BYTES_MAX: usize = 256 << 20;
-static WATCHERS: Allowance = Allowance::new(WATCHERS_BYTES_MAX);
-/// Further memory for the streams that use little.
-const RESERVE_BYTES: usize = 64 << 20;
-const LITTLE_BYTES_MAX: usize = 64 << 10;
+static WATCHERS: Share = Share::new("proxy_watchers", WATCHERS_BYTES_MAX / 4 * 5, 16).with_reserve(5, 64 << 10);
 /// The approximate memory of a watcher with its own feed, without its keys.
 const WATCHER_BYTES: usize = 512;
 
@@ -73,7 +71,7 @@ struct Stream {
     is_parked: bool,
     /// The revision of its last response to a progress request.
     reported: i64,
-    share: Share,
+    share: Holding,
 }
 
 struct Watcher {
@@ -94,12 +92,6 @@ impl Stream {
     }
 }
 
-/// Whether the watchers of one stream, and those of all, may take this much memory.
-fn fits(stream_bytes: usize, total_bytes: usize) -> bool {
-    let reserve = if stream_bytes <= LITTLE_BYTES_MAX { RESERVE_BYTES } else { 0 };
-    stream_bytes <= WATCHERS_BYTES_MAX / 2 && total_bytes <= WATCHERS_BYTES_MAX + reserve
-}
-
 /// The response to a watch that is not created.
 pub(super) fn refusal(header: ResponseHeader, cancel_reason: String) -> WatchResponse {
     let (header, watch_id) = (Some(header), NO_WATCHER);
@@ -112,8 +104,8 @@ pub(super) fn expired_token() -> Status {
 }
 
 impl Table {
-    pub fn open(&mut self, id: StreamId, queue: Queue) {
-        let (watchers, share) = (BTreeMap::new(), WATCHERS.share());
+    pub fn open(&mut self, id: StreamId, queue: Queue, flow: Flow) {
+        let (watchers, share) = (BTreeMap::new(), WATCHERS.scheduler().lasting_holding(flow));
         self.streams
             .insert(id, Stream { queue, watchers, next_id: 0, creating: None, is_parked: false, reported: 0, share });
     }
@@ -150,17 +142,14 @@ impl Table {
         let Some(stream) = self.streams.get_mut(&id) else { return false };
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
-                let (range, before) = (Range::of(&create), stream.share.bytes());
-                let bytes = before + WATCHER_BYTES + range.size_bytes();
-                stream.share.set(bytes);
-                if fits(bytes, WATCHERS.used_bytes()) {
+                let range = Range::of(&create);
+                if stream.share.try_set(stream.share.bytes() + WATCHER_BYTES + range.size_bytes()) {
                     let WatchCreateRequest { start_revision, watch_id, progress_notify, .. } = create;
                     let feed = self.feeds.add(Arc::new(range), start_revision);
                     self.feeds.get(feed).creator = Some((id, watch_id, progress_notify));
                     stream.creating = Some(feed);
                     return start_revision >= 0;
                 }
-                stream.share.set(before);
                 self.respond(id, &refusal(self.header, TOO_MANY.to_owned()));
             }
             Some(RequestUnion::CancelRequest(cancel)) => {

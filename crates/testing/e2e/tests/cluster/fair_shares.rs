@@ -39,7 +39,7 @@ fn txn(operations: impl IntoIterator<Item = Request>) -> TxnRequest {
 }
 
 /// Waits until at least `count` requests are reported as waiting for `resource`.
-async fn until_delayed(member: &Member, resource: &str, count: u32) {
+pub async fn until_delayed(member: &Member, resource: &str, count: u32) {
     until("requests are delayed", async || {
         let mut delayed = member.client().activity(ActivityRequest::default()).await.ok()?.delayed.into_iter();
         delayed.find(|it| it.client == "127.0.0.1" && it.resource == resource && it.requests >= count)

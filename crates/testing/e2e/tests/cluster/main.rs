@@ -22,6 +22,7 @@ mod library;
 mod locks;
 mod majority;
 mod membership;
+mod memory_limit;
 mod migration;
 mod not_ready;
 mod notify;

@@ -25,18 +25,13 @@ const IN_LIMITS: &[Figure] = &[
     ("`--max-request-bytes` ({}", FLAGS, "\"max-request-bytes\", Uint,"),
     ("`--max-txn-ops` ({}", FLAGS, "\"max-txn-ops\", Uint,"),
     ("the headers of a request | {}", "server/grpc/src/connection", "HEAD_BYTES_MAX:"),
-    ("and unread responses | {}", "server/grpc/src/limits", "  request_memory_bytes_max:"),
-    ("unfinished requests at the gateway | {}", "server/gateway/src/objects", "INCOMPLETE:"),
-    ("unfinished requests in API version 2 | {}", "server/v2/src/response", "UNFINISHED:"),
     ("wait for a watch stream | {}", MEMBER, "WATCH_BYTES_MAX:"),
-    ("{} MiB for all streams", MEMBER, "WATCH_TOTAL_BYTES_MAX:"),
     ("but not applied | {}", MEMBER, "APPLY_BACKLOG_MAX:"),
     ("{} MiB | Writes wait", MEMBER, "APPLY_BACKLOG_BYTES_MAX:"),
     ("at the next leader | {}", MEMBER, "HELD_PROPOSALS_MAX:"),
     ("{} MiB | Further ones fail", MEMBER, "KEPT_PROPOSAL_BYTES_MAX:"),
     ("violate HTTP/2 | {}", "base/http2/src/connection/receive", "STREAM_ERRORS_MAX:"),
     ("A range above {}", "server/api/src/rpc/budget", "INLINE_BYTES_MAX:"),
-    ("[share](fairness.md) {}", "server/node/src/shares", "BUDGET_BYTES:"),
     ("nothing of one for {}", "server/grpc/src/limits", "  stall_timeout:"),
     ("A snapshot may pause for {}", "server/api/src/rpc/snapshot", "STALL_TIMEOUT:"),
     ("for one connection | {}", "server/proxy/src/service", "IN_FLIGHT_MAX:"),
@@ -54,6 +49,8 @@ const IN_INSPECTION: &[Figure] = &[
     ("its data in the last {}", "data/inspect/src/findings/repairs", "REPORTED_SECONDS:"),
     ("{} % of the quota", SPACE, "QUOTA_WARNING:"),
     ("is used. | from {}", SPACE, "QUOTA_CRITICAL:"),
+    ("{} % of the memory limit", SPACE, "INDEX_WARNING:"),
+    ("memory limit. | from {}", SPACE, "INDEX_CRITICAL:"),
     ("The history has {}", SPACE, "REVISIONS_MIN:"),
     ("{} per key", SPACE, "REVISIONS_PER_KEY_MIN:"),
     ("compacted, or not for {}", SPACE, "COMPACTION_SECONDS_MAX:"),
@@ -95,7 +92,7 @@ pub fn pages() -> Result<Vec<(&'static str, String)>> {
 fn value(code: &str, name: &str) -> Option<f64> {
     let mut lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
     let rest = lines.find_map(|line| line.split_once(name))?.1.rsplit(" = ").next()?.trim();
-    let rest = rest.trim_start_matches("Duration::from_secs(").trim_start_matches("Allowance::new(");
+    let rest = rest.trim_start_matches("Duration::from_secs(");
     let expression = rest.split([';', ',']).next()?.trim_end_matches(')').replace(['_', '"'], "");
     let (factors, shift) = expression.split_once(" << ").unwrap_or((&expression, "0"));
     let product: Option<f64> = factors.split(" * ").map(|factor| factor.parse::<f64>().ok()).product();

@@ -37,7 +37,7 @@ pub fn check(problems: &mut Vec<String>) -> Result<()> {
     problems.extend(listed.difference(&reported).map(|code| format!("{INSPECTION}: doctor has no finding {code}")));
 
     let tokens = source::tokens_below("crates")?;
-    for page in [ERRORS, LIMITS] {
+    for page in [ERRORS, LIMITS, "docs/reference/memory.md"] {
         for quote in unknown_messages(&source::read(page)?, &tokens) {
             problems.push(format!("{page}: no message contains `{quote}`. Correct it, or list it in {}", file!()));
         }

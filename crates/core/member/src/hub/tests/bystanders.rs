@@ -77,20 +77,6 @@ fn a_watch_does_not_wait_for_older_ones_that_share_its_pass() {
 }
 
 #[test]
-fn streams_with_few_watchers_have_a_bounded_reserve() {
-    let mut fixture = Fixture::new();
-    fixture.hub.settings.watcher_bytes = 2 << 20;
-    // Each watcher counts as 16 KiB.
-    let request = watch(&"k".repeat((16 << 10) - 512), "", 0);
-    let accepted = [2, 3, 4, 5, 6].map(|stream| {
-        fixture.hub.open(stream);
-        (0..100).for_each(|_| fixture.hub.create(stream, &request));
-        fixture.hub.streams[&stream].watchers
-    });
-    assert_eq!(accepted, [64, 64, 4, 4, 0]);
-}
-
-#[test]
 fn a_progress_request_checks_only_watches_that_start_in_the_future() {
     let mut fixture = Fixture::new();
     (0..1_000).for_each(|_| fixture.watch(watch("a", "", 0)));

@@ -115,23 +115,19 @@ fn unread_streams_share_a_limit_and_lose_nothing() {
 }
 
 #[test]
-fn watchers_are_limited_per_stream_and_in_total() {
+fn a_watcher_is_admitted_by_the_memory_of_its_stream() {
     let mut fixture = Fixture::new();
-    fixture.hub.settings.watcher_bytes = 43_000;
     let large = watch(&"k".repeat(10_000), "", 0);
     let create = |fixture: &mut Fixture, stream| {
-        fixture.hub.create(stream, &large);
+        fixture.hub.create_if(stream, &large, Ok(Default::default()), |bytes| bytes <= 22_000);
         fixture.receive();
         fixture.responses.pop().expect("a response").1.cancel_reason
     };
     fixture.hub.open(2);
-    fixture.hub.open(3);
-    assert_eq!([1, 1, 1].map(|stream| create(&mut fixture, stream)), ["", "", REASON_TOO_MANY]);
-    assert_eq!([2, 2, 3].map(|stream| create(&mut fixture, stream)), ["", "", REASON_TOO_MANY]);
+    assert_eq!([1, 1, 1, 2].map(|stream| create(&mut fixture, stream)), ["", "", REASON_TOO_MANY, ""]);
     fixture.cancel(0);
-    assert_eq!([1, 3].map(|stream| create(&mut fixture, stream)), ["", REASON_TOO_MANY]);
-    fixture.hub.close(2);
-    assert_eq!(create(&mut fixture, 3), "");
+    assert_eq!(fixture.hub.watcher_bytes(1), 10_512);
+    assert_eq!([1, 1].map(|stream| create(&mut fixture, stream)), ["", REASON_TOO_MANY]);
 }
 
 #[test]

@@ -64,7 +64,7 @@ impl Fixture {
     }
 
     fn stream(&self) -> Client {
-        let stream = WatchStream::open(self.queue.clone(), &self.ids, Delivery::Immediate);
+        let stream = WatchStream::open(self.queue.clone(), &self.ids, &fair::Flow::default(), Delivery::Immediate);
         Client { stream, created: BTreeMap::new(), revisions: BTreeMap::new(), ended: BTreeMap::new() }
     }
 
@@ -316,7 +316,7 @@ fn hub_pauses_only_for_batched_streams_and_long_before_an_overflow() {
     let may_pause = |fixture: &Fixture| fixture.queue.backlog.lock().may_pause();
     let is_paused = |fixture: &Fixture| fixture.queue.backlog.lock().is_paused;
     assert!(!may_pause(&fixture));
-    let _batched = WatchStream::open(fixture.queue.clone(), &fixture.ids, Delivery::Batched);
+    let _batched = WatchStream::open(fixture.queue.clone(), &fixture.ids, &fair::Flow::default(), Delivery::Batched);
     assert!(may_pause(&fixture));
 
     fixture.queue.backlog.lock().is_paused = true;

@@ -120,7 +120,7 @@ impl World {
         let mut world = World::default();
         for id in 0..clients {
             let (queue, deliveries) = Queue::new();
-            world.table.open(id as StreamId, queue);
+            world.table.open(id as StreamId, queue, Flow::default());
             world.clients.push(Client { deliveries, pending: None, watchers: BTreeMap::new(), others: Vec::new() });
         }
         world
@@ -365,12 +365,4 @@ fn a_stale_token_is_replaced_or_ends_the_streams() {
     assert!(world.table.receive(stale(), false).is_ok());
     let delivery = world.clients[0].deliveries.try_recv().expect("the end is flushed");
     assert!(matches!(&delivery.items[..], [Item::End(status)] if status.code() == Code::Unavailable));
-}
-
-#[test]
-fn streams_with_many_watchers_leave_memory_for_one_with_few() {
-    let total = WATCHERS_BYTES_MAX + WATCHER_BYTES;
-    assert!(!fits(WATCHERS_BYTES_MAX / 4, total));
-    assert!(fits(WATCHER_BYTES, total));
-    assert!(!fits(WATCHER_BYTES, total + RESERVE_BYTES));
 }

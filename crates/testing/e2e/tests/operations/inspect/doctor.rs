@@ -211,6 +211,22 @@ async fn a_nearly_used_quota_and_its_alarm_are_found() {
     filling(our_program()).await;
 }
 
+#[tokio::test]
+async fn an_index_that_nears_the_memory_limit_is_found() {
+    let (cluster, files) = secured("doctor-index", vec![our_program()], &["--memory-limit-bytes=134217728"]).await;
+    let (member, client) = (&cluster.members[0], cluster.members[0].client());
+    for number in 0..40 {
+        put(&client, format!("long/keys/{number}/{}", "k".repeat(1_000_000)), vec![7]).await;
+    }
+    let operator = Operator::at(member, &files, Style::Password);
+    let finding = operator.finding("index-memory", "of 134 MB for 40 keys").await;
+    operator.follow(&finding, "du --depth").await.expect(0, &["long/keys/"]);
+    operator.etcdctl("del long --prefix").await.expect(0, &[]);
+    let revision = &operator.etcdctl("put a b -w json").await.json()["header"]["revision"];
+    operator.etcdctl(&format!("compaction {revision} --physical")).await.expect(0, &[]);
+    operator.ended("").await;
+}
+
 async fn never_compacting(program: PathBuf) {
     let (cluster, files) = secured("doctor-history", vec![program], &[]).await;
     let (member, client) = (&cluster.members[0], cluster.members[0].client());

@@ -1,0 +1,160 @@
+//! The table that divides the memory of the process (`docs/decisions/033-memory.md`).
+//!
+//! The shares take less than three quarters of a limit. The rest is for the program, its connections and the index.
+
+use crate::flow::Flow;
+use crate::scheduler::{Backlog, Holding, Limits, Scheduler};
+use std::sync::OnceLock;
+
+/// Open gRPC calls, their short requests, and responses that clients have not read.
+pub static CALLS: Share = Share::new("calls", 512 << 20, 10);
+/// Long gRPC requests. Their handlers make a copy, so this counts twice.
+pub static UPLOADS: Share = Share::new("uploads", 256 << 20, 3).with_reserve(4, 1 << 20);
+/// Long responses. The guarantee covers two lists.
+pub static RESPONSES: Share = Share::new("responses", 160 << 20, 5).with_reserve(5, 1 << 20);
+/// Watchers, without their events.
+pub static WATCHERS: Share = Share::new("watchers", 1088 << 20, 8).with_reserve(17, 64 << 10);
+/// Events that wait for their streams. Further ones are sent as long watch responses.
+pub static EVENTS: Share = Share::new("events", 32 << 20, 1);
+/// Other requests over HTTP/2. Each takes much more than a call, and they must not displace calls.
+pub static HTTP_STREAMS: Share = Share::new("http_streams", 1024 << 20, 2);
+/// Requests at the JSON gateway that are being received or served.
+pub static GATEWAY_REQUESTS: Share = Share::new("gateway_requests", 256 << 20, 2);
+/// Long lines of the gateway that are being built or sent.
+pub static GATEWAY_LINES: Share = Share::new("gateway_lines", 64 << 20, 1);
+/// The same requests in API version 2.
+pub static V2_REQUESTS: Share = Share::new("v2_requests", 256 << 20, 2);
+/// Values that the console sends for decoding.
+pub static CONSOLE_REQUESTS: Share = Share::new("console_requests", 64 << 20, 1);
+/// Entries of the log. Their queues refer to the same buffers, and [shrink together](Share::scale).
+pub static ENTRIES: Share = Share::new("entries", 256 << 20, 8);
+
+static TABLE: [&Share; 11] = [
+    &CALLS,
+    &UPLOADS,
+    &RESPONSES,
+    &WATCHERS,
+    &EVENTS,
+    &HTTP_STREAMS,
+    &GATEWAY_REQUESTS,
+    &GATEWAY_LINES,
+    &V2_REQUESTS,
+    &CONSOLE_REQUESTS,
+    &ENTRIES,
+];
+
+/// The table gives each share so many parts of the limit.
+const PARTS: u64 = 64;
+/// No share shrinks below this multiple of the largest request, which can be four times as long in JSON.
+const REQUESTS_MIN: usize = 6;
+/// The highest cost of a request that can use a reserve. It covers a txn on the largest value.
+const CHEAP_BYTES_MAX: usize = 4 << 20;
+
+static SIZE: OnceLock<Size> = OnceLock::new();
+
+/// What the shares are derived from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    /// Without a limit, each share has its full size.
+    pub limit_bytes: Option<u64>,
+    /// `--max-request-bytes`.
+    pub request_bytes: usize,
+}
+
+impl Size {
+    /// Sizes the shares, unless that was done or one has been used. Returns the size that is in effect.
+    pub fn apply(self) -> Size {
+        *SIZE.get_or_init(|| self)
+    }
+
+    /// The size that is in effect.
+    pub fn current() -> Size {
+        Size::default().apply()
+    }
+}
+
+/// The memory for one purpose.
+#[derive(Debug)]
+pub struct Share {
+    name: &'static str,
+    full_bytes: usize,
+    parts: u64,
+    reserve_divisor: usize,
+    guarantee_bytes: usize,
+    scheduler: OnceLock<Scheduler>,
+}
+
+impl Share {
+    /// A share of `full_bytes`, or of so many sixty-fourths of the limit if that is less. An eighth is its reserve.
+    pub const fn new(name: &'static str, full_bytes: usize, parts: u64) -> Share {
+        Share { name, full_bytes, parts, reserve_divisor: 8, guarantee_bytes: 4 << 20, scheduler: OnceLock::new() }
+    }
+
+    /// Sets the fraction that is the reserve, and [`Limits::guarantee`].
+    pub const fn with_reserve(mut self, divisor: usize, guarantee_bytes: usize) -> Share {
+        (self.reserve_divisor, self.guarantee_bytes) = (divisor, guarantee_bytes);
+        self
+    }
+
+    /// Its size, with the reserve.
+    pub fn bytes(&self) -> usize {
+        self.bytes_at(Size::current())
+    }
+
+    fn bytes_at(&self, Size { limit_bytes, request_bytes }: Size) -> usize {
+        let part = limit_bytes.and_then(|limit| usize::try_from(limit / PARTS * self.parts).ok());
+        part.unwrap_or(usize::MAX).max(request_bytes.saturating_mul(REQUESTS_MIN)).min(self.full_bytes)
+    }
+
+    /// Lowers a limit by the factor by which this share is below its full size.
+    pub fn scale(&self, full: usize) -> usize {
+        (full as u64 * self.bytes() as u64 / self.full_bytes as u64) as usize
+    }
+
+    /// The capacity of its scheduler, in bytes.
+    pub fn limits(&self) -> Limits {
+        let reserve = self.bytes() / self.reserve_divisor;
+        // A group that has its guarantee must leave the last quarter to others.
+        let guarantee = self.guarantee_bytes.min(reserve / 4);
+        Limits { shared: self.bytes() - reserve, reserve, guarantee, cheap: CHEAP_BYTES_MAX, alternates: false }
+    }
+
+    /// The scheduler of the process for this share.
+    pub fn scheduler(&self) -> &Scheduler {
+        self.scheduler.get_or_init(|| Scheduler::new(self.name, self.limits()))
+    }
+
+    /// A holding of zero bytes for [the current flow](Flow::current).
+    pub fn holding(&self) -> Holding {
+        self.scheduler().holding(Flow::current())
+    }
+}
+
+/// The requests that wait for a share, or were recently refused one.
+pub fn backlogs() -> Vec<Backlog> {
+    TABLE.iter().filter_map(|share| share.scheduler.get()).flat_map(Scheduler::backlogs).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn size(limit_mib: u64) -> Size {
+        Size { limit_bytes: Some(limit_mib << 20), request_bytes: 3 << 19 }
+    }
+
+    #[test]
+    fn the_shares_leave_a_quarter_of_the_limit() {
+        for mib in [512, 1_024, 4_096] {
+            let sum: usize = TABLE.into_iter().chain([&UPLOADS]).map(|share| share.bytes_at(size(mib))).sum();
+            assert!(sum as u64 <= (mib << 20) / 4 * 3, "{sum} bytes of {mib} MiB");
+        }
+    }
+
+    #[test]
+    fn a_share_is_between_a_few_requests_and_its_full_size() {
+        assert_eq!([1, 512, 1 << 40].map(|mib| CALLS.bytes_at(size(mib)) >> 20), [9, 80, 512]);
+        assert_eq!(CALLS.bytes_at(Size { request_bytes: 20 << 20, ..size(512) }), 120 << 20);
+        assert_eq!(CALLS.bytes_at(Size::default()), 512 << 20);
+    }
+}

@@ -1,0 +1,126 @@
+//! Memory that grows while it is in use, such as a buffer for data that arrives. Nothing can wait for it.
+
+use super::{Pool, Scheduler};
+use crate::flow::Flow;
+use crate::queue::Order;
+use std::time::Instant;
+
+/// A flow can hold this much even when the reserve is used up.
+pub const EXEMPT_BYTES: usize = 64 << 10;
+
+/// A number of bytes that a flow holds. They are released on drop.
+#[derive(Debug)]
+pub struct Holding {
+    scheduler: Scheduler,
+    flow: Flow,
+    bytes: usize,
+    /// The part of `bytes` that is from the reserve.
+    reserved: usize,
+    bytes_max: usize,
+}
+
+impl Scheduler {
+    /// A holding of zero bytes.
+    pub fn holding(&self, flow: Flow) -> Holding {
+        Holding { scheduler: self.clone(), flow, bytes: 0, reserved: 0, bytes_max: usize::MAX }
+    }
+
+    /// Like [`Scheduler::holding`], for memory that is kept for long. It can grow to only half the shared capacity.
+    pub fn lasting_holding(&self, flow: Flow) -> Holding {
+        let mut holding = self.holding(flow);
+        holding.bytes_max = self.lock().limits.shared / 2;
+        holding
+    }
+}
+
+impl Holding {
+    /// The bytes that it holds.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Holds `bytes`, unless that is an increase which does not fit. A refusal is reported like a delay.
+    #[must_use]
+    pub fn try_set(&mut self, bytes: usize) -> bool {
+        self.resize(bytes, true)
+    }
+
+    /// Holds `bytes`, even above the capacity. This is for memory that is already in use.
+    pub fn set(&mut self, bytes: usize) {
+        self.resize(bytes, false);
+    }
+
+    fn resize(&mut self, bytes: usize, may_refuse: bool) -> bool {
+        if bytes == self.bytes {
+            return true;
+        }
+        let mut state = self.scheduler.lock();
+        let (lane, change) = (state.lane(&self.flow, 0), bytes.abs_diff(self.bytes));
+        if bytes > self.bytes {
+            let pool = state.pool_for(lane, change, Order::InTurn).filter(|_| bytes <= self.bytes_max);
+            if pool.is_none() && may_refuse && state.held_by(lane) + change > EXEMPT_BYTES {
+                state.refuse(&self.flow, Instant::now());
+                return false;
+            }
+            state.add(lane, change, pool.unwrap_or(Pool::Shared));
+            self.reserved += if pool == Some(Pool::Reserve) { change } else { 0 };
+        } else {
+            let reserved = change.min(self.reserved);
+            self.reserved -= reserved;
+            let parts = [(reserved, Pool::Reserve), (change - reserved, Pool::Shared)];
+            parts.into_iter().filter(|(cost, _)| *cost > 0).for_each(|(cost, pool)| state.release(lane, cost, pool));
+            self.scheduler.dispatch(state, Some(lane));
+        }
+        self.bytes = bytes;
+        true
+    }
+}
+
+impl Drop for Holding {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scheduler::{Limits, REFUSALS_SHOWN_FOR};
+
+    const MIB: usize = 1 << 20;
+
+    fn scheduler() -> Scheduler {
+        Scheduler::new("test", Limits { shared: 64 * MIB, reserve: 16 * MIB, guarantee: 4 * MIB, ..Limits::default() })
+    }
+
+    fn filled(mut holding: Holding) -> Holding {
+        while holding.try_set(holding.bytes() + EXEMPT_BYTES) {}
+        holding
+    }
+
+    #[test]
+    fn each_further_connection_gets_less_and_another_user_still_gets_a_part() {
+        let scheduler = scheduler();
+        let fill = |user| filled(scheduler.holding(Flow::default().with_user(user)));
+        let mut holdings: Vec<_> = (0..60).map(|_| fill("ann")).collect();
+        assert!(holdings.is_sorted_by(|one, next| one.bytes() >= next.bytes()));
+        assert_eq!((holdings[0].bytes(), holdings[1].bytes() / MIB, holdings[59].bytes()), (64 * MIB, 1, EXEMPT_BYTES));
+        assert_eq!(fill("bob").bytes(), MIB / 2);
+        holdings[1].set(100 * MIB);
+        assert!(holdings[1].try_set(99 * MIB), "a decrease is never refused");
+        assert_eq!(scheduler.used(), holdings.iter().map(Holding::bytes).sum::<usize>());
+        drop(holdings);
+        assert_eq!(scheduler.used(), 0);
+    }
+
+    #[test]
+    fn a_lasting_holding_leaves_half_and_its_refusals_are_shown_for_a_while() {
+        let scheduler = scheduler();
+        let mut holding = filled(scheduler.lasting_holding(Flow::default().with_user("ann")));
+        assert_eq!((holding.try_set(33 * MIB), holding.bytes()), (false, 32 * MIB));
+        let shown = || scheduler.backlogs().iter().map(|it| format!("{} {}", it.flow, it.requests)).collect::<Vec<_>>();
+        assert_eq!(shown(), ["unix ann 2"]);
+        scheduler.lock().refuse(&Flow::default(), Instant::now() + 2 * REFUSALS_SHOWN_FOR);
+        assert_eq!(shown(), ["unix 1"]);
+    }
+}
