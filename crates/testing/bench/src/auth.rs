@@ -16,9 +16,9 @@ use crate::request::{PASSWORD, USER, login_request};
 const ROLE: &str = "bench";
 const ROOT: &str = "root";
 
-/// What the user may read and write: the key that is read for the revision, the keys of the quiet client, and keys that
+/// What the user may read and write: the key that is read for the revision, the keys of datasets, and keys that
 /// begin with a hex digit.
-const RANGES: [(&str, &str); 4] = [("\0", ""), ("/registry/quiet/", "/registry/quiet0"), ("0", ":"), ("a", "g")];
+const RANGES: [(&str, &str); 4] = [("\0", ""), ("/registry/", "/registry0"), ("0", ":"), ("a", "g")];
 
 /// Creates root and the user of the loads, and enables authentication. Returns the user's token.
 ///

@@ -342,6 +342,7 @@ fn flood_figures((load, flood): (&'static str, Flood)) -> [Figure; 5] {
         Flood::Watches => "p99 beside a flood of watches",
         Flood::Logins => "p99 beside a flood of logins",
         Flood::Cancellations => "p99 beside a flood of cancellations",
+        Flood::All => "p99 beside all floods together",
     };
     let detail = |name, unit, read: fn(&Measurement) -> f64| Figure { name, load, unit, goal: None, read };
     [

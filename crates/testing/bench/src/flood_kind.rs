@@ -17,11 +17,13 @@ pub enum Flood {
     Logins,
     /// 500 txns a second, each a put and a range of 50 MB, which are cancelled.
     Cancellations,
+    /// All the others at once.
+    All,
 }
 
 impl Flood {
     /// Every flood with the name of its load, in the order in which they run.
-    pub const NAMES: [(&str, Self); 7] = [
+    pub const NAMES: [(&str, Self); 8] = [
         ("flood-puts", Self::Puts),
         ("flood-large-puts", Self::LargePuts),
         ("flood-lists", Self::Lists),
@@ -29,5 +31,11 @@ impl Flood {
         ("flood-watches", Self::Watches),
         ("flood-logins", Self::Logins),
         ("flood-cancellations", Self::Cancellations),
+        ("flood-all", Self::All),
     ];
+
+    /// The single floods that it consists of.
+    pub fn parts(self) -> impl Iterator<Item = (&'static str, Self)> {
+        Self::NAMES.into_iter().filter(move |(_, part)| *part != Self::All && [*part, Self::All].contains(&self))
+    }
 }

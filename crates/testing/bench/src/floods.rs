@@ -13,10 +13,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use futures_util::future::join_all;
 use tokio::sync::oneshot;
 
 use crate::cluster::{Cluster, Shape};
-use crate::figure::Measurement;
+use crate::dataset::Dataset;
+use crate::figure::{Measurement, highest_peak};
 use crate::flood_kind::Flood;
 use crate::load::{flood::Flooder, on_this_thread};
 use crate::plan::Plan;
@@ -25,6 +27,9 @@ use crate::workloads::connect;
 /// A flood is aborted when all members together have more resident bytes than this.
 const RESIDENT_BYTES_MAX: u64 = 7_000_000_000;
 const POLL: Duration = Duration::from_millis(50);
+
+/// With this flag, the members get `--fill` further keys. They must stay below the limit, and keep the quiet lease.
+const MEMORY_LIMIT: &str = "--memory-limit-bytes=";
 
 /// The puts in one txn of the fill.
 const FILL_BATCH: usize = 100;
@@ -36,9 +41,14 @@ const FILL_BATCH: usize = 100;
 pub fn measure(flood: Flood, program: &Path, directory: &Path, plan: &Plan) -> Result<Measurement> {
     let shape = Shape { members: plan.members, is_secured: false };
     let mut cluster = Cluster::start(program, &shape, directory, &plan.flags_for(0))?;
-    let (leader, dataset) = (cluster.leader()?, flood.dataset(plan));
-    on_this_thread(async { dataset.fill(&connect(&cluster, leader)?, &dataset.shuffled(0), FILL_BATCH).await })?;
-    if flood == Flood::Logins {
+    let leader = cluster.leader()?;
+    let parts: Vec<_> = flood.parts().map(|(name, part)| (part, part.dataset(name, plan))).collect();
+    let limit_bytes = plan.extra.iter().find_map(|flag| flag.strip_prefix(MEMORY_LIMIT)?.parse::<u64>().ok());
+    let others = limit_bytes.map(|_| Dataset::new("others", plan.fill as usize, plan.value_bytes));
+    for dataset in parts.iter().map(|(_, dataset)| dataset).chain(&others) {
+        on_this_thread(async { dataset.fill(&connect(&cluster, leader)?, &dataset.shuffled(0), FILL_BATCH).await })?;
+    }
+    if parts.iter().any(|(part, _)| *part == Flood::Logins) {
         cluster.enable_auth()?;
     }
     // Deleting the files of the previous cluster would otherwise delay the syncs of this one.
@@ -56,8 +66,9 @@ pub fn measure(flood: Flood, program: &Path, directory: &Path, plan: &Plan) -> R
 
     let (flooder, began) = (Flooder::new(endpoint.clone()), Instant::now());
     let flooded = on_this_thread(async {
+        let floods = join_all(parts.iter().map(|(part, dataset)| part.send(&flooder, dataset, plan)));
         tokio::select! {
-            () = flood.send(&flooder, &dataset, plan) => unreachable!("a flood does not end"),
+            _ = floods => unreachable!("a flood does not end"),
             result = supervise(&cluster, || quiet.is_finished()) => result,
         }
     });
@@ -65,6 +76,13 @@ pub fn measure(flood: Flood, program: &Path, directory: &Path, plan: &Plan) -> R
     drop(cluster);
     let observed = quiet.join().expect("the quiet client does not panic");
     let observed = flooded.and(observed)?;
+    if let Some(limit) = limit_bytes {
+        ensure!(
+            resident_peak.iter().all(|peak| *peak < limit),
+            "a member has exceeded its limit: {resident_peak:?} bytes"
+        );
+        ensure!(!observed.is_lease_lost, "the quiet client has lost its lease");
+    }
 
     let microseconds = |part| observed.latencies.quantile(part).as_secs_f64() * 1e6;
     Ok(Measurement {
@@ -97,9 +115,10 @@ pub fn describe(measurement: &Measurement) -> String {
     let Measurement { p50_us, p99_us, quiet_failures, lost_leases, rate, flood_failures, .. } = measurement;
     format!(
         "quiet: p50 {:.2} ms  p99 {:.2} ms  failed {quiet_failures:?}  lost leases {lost_leases}  \
-         flood: {rate:.1}/s  failed {flood_failures:?}  members: {} MB",
+         flood: {rate:.1}/s  failed {flood_failures:?}  members: {} MB, the largest {:.0}",
         p50_us / 1e3,
         p99_us / 1e3,
-        measurement.resident_peak.iter().sum::<u64>() / 1_000_000
+        measurement.resident_peak.iter().sum::<u64>() / 1_000_000,
+        highest_peak(measurement)
     )
 }

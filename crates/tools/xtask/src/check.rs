@@ -91,7 +91,7 @@ const BASIC: [Step; 7] = [
 const BESIDE_E2E: [&str; 2] = ["sim", "lints"];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 23] = [
+const FURTHER: [Step; 24] = [
     ("documentation", documentation),
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
@@ -117,6 +117,7 @@ const FURTHER: [Step; 23] = [
     ("install", e2e::install),
     ("histories", explore_histories),
     ("chaos", inject_faults),
+    ("memory", flood_small_members),
     ("sick-member", compare_clients),
 ];
 
@@ -231,6 +232,11 @@ fn compare_clients() -> Result<()> {
     [others, node].into_iter().try_for_each(|drivers| {
         chaos::clients(&chaos::ClientOptions { drivers, columns: columns.clone(), tls: true, ..Default::default() })
     })
+}
+
+fn flood_small_members() -> Result<()> {
+    let arguments = "--ours-only --rounds=1 --seconds=20 --only=floods --with=--memory-limit-bytes=536870912";
+    crate::bench::run(&arguments.split(' ').map(str::to_owned).collect::<Vec<_>>())
 }
 
 /// Two selections together cover all targets. `--tests` omits those with `test = false`, and makes cargo ignore `--test`.

@@ -22,15 +22,15 @@ const WATCHED_HISTORY: i64 = 2000;
 
 impl Flood {
     /// The keys that must be written first.
-    pub(super) fn dataset(self, plan: &Plan) -> Dataset {
+    pub(super) fn dataset(self, name: &str, plan: &Plan) -> Dataset {
         let (keys, value_bytes) = match self {
-            Self::Puts | Self::LargePuts | Self::Logins => (0, plan.value_bytes),
+            Self::Puts | Self::LargePuts | Self::Logins | Self::All => (0, plan.value_bytes),
             Self::Lists => (500, 4000),
             Self::Txns => (50_000, plan.value_bytes),
             Self::Watches => (1000, plan.value_bytes),
             Self::Cancellations => (12_500, 4000),
         };
-        Dataset::new("flood", keys, value_bytes)
+        Dataset::new(name, keys, value_bytes)
     }
 
     /// Sends the flood until the future is dropped.
@@ -38,6 +38,7 @@ impl Flood {
         let small = Keyspace::new(plan.keys, plan.value_bytes);
         let (all, keys) = (dataset.range_request(&dataset.all(), 0), dataset.all().len());
         match self {
+            Self::All => unreachable!("only its parts are sent"),
             Self::Puts => send_kind(flooder, Kind::Put, &small, 1, 5000).await,
             Self::LargePuts => send_kind(flooder, Kind::Put, &Keyspace::new(100, 1 << 20), 1, 100).await,
             Self::Logins => send_kind(flooder, Kind::Login, &small, 32, 1).await,
