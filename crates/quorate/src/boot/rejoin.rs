@@ -35,7 +35,7 @@ use store::roster::{Member, Roster, identity};
 use syntax::url;
 
 const EMPTY: &str = "this member has no data";
-/// How often a member that waits to begin a cluster asks its peers. Another cluster sends it nothing that it accepts.
+/// How often a member that waits for its first leader asks its peers. Another cluster sends it nothing that it accepts.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// For an empty directory whose flags create a cluster with the member `me`. Returns `None` if it may do that.
@@ -51,7 +51,13 @@ pub async fn instead_of_bootstrap(
     }
     let mut requester = Requester::new(config, dialer, Data::FirstStart(me.id), Some(cluster_id), peer_urls);
     requester.own_urls.clone_from(&me.peer_urls);
-    requester.run(survey, EMPTY).await?.map(|admitted| finish(config, admitted, None, EMPTY)).transpose()
+    let has_earlier_cluster = survey.has_earlier_cluster(dialer, cluster_id, &config.initial_cluster_token).await;
+    let admitted = requester.run(survey, EMPTY).await?;
+    if admitted.is_none() && has_earlier_cluster {
+        // The record makes this first start strict, also after a restart while that cluster is down.
+        super::refusals::remember_run(config, me.id);
+    }
+    admitted.map(|admitted| finish(config, admitted, None, EMPTY)).transpose()
 }
 
 /// Refuses a cluster of one in a directory whose logs were set aside, and whose record of the peers is lost. The member
@@ -178,20 +184,32 @@ pub async fn check_replaced(
     Err(StartError::Removed { member_id: member_id.0, message })
 }
 
-/// For a member that waits to begin a cluster. Resolves when one that has begun lists it, so that its next start joins.
+/// For a member that waits for its first leader. Resolves when a cluster has another id for it, which its next start takes.
 ///
 /// After a change of the size, the flags derive a cluster that will never begin. A member that has started before it was
-/// added, or while its peers were down, would wait for that one forever.
+/// added, or while its peers were down, would wait for that one forever. So would a joining member that has restarted
+/// before its first entries, and was removed and added again: it calls no peer, so none reports the removal.
 pub async fn until_listed_elsewhere(config: &Config, dialer: &Dialer, handle: &Handle) -> StartError {
     let node::Settings { member_id, cluster_id, .. } = *handle.settings();
     let (own_urls, token) = (url::to_strings(&config.initial_advertise_peer_urls), &config.initial_cluster_token);
-    let applies = config.auto_rejoin && member_id == identity::member_id(&own_urls, token, None);
-    let is_waiting = || applies && handle.peers().is_checking_first_start() && handle.status().leader_changes == 0;
+    let is_derived = member_id == identity::member_id(&own_urls, token, None);
+    let is_waiting =
+        || config.auto_rejoin && handle.peers().is_checking_first_start() && handle.status().leader_changes == 0;
     while is_waiting() {
         tokio::time::sleep(SURVEY_INTERVAL).await;
-        let mut survey = Survey::take(dialer, &known_urls(config, &Roster::default())).await;
-        survey.lists.retain(|(_, list)| list.members.iter().any(Member::has_run));
-        if let Some(original) = survey.original_cluster(dialer, cluster_id, &own_urls, token).await
+        let peer_urls = known_urls(config, &Roster::default());
+        let is_empty = handle.view().roster().members().len() == 0;
+        let mut listing = None;
+        if is_derived {
+            let mut survey = Survey::take(dialer, &peer_urls).await;
+            survey.lists.retain(|(_, list)| list.members.iter().any(Member::has_run));
+            listing = survey.original_cluster(dialer, cluster_id, &own_urls, token).await;
+        }
+        if listing.is_none() && is_empty {
+            let requester = Requester::new(config, dialer, Data::Intact(member_id), Some(cluster_id), &peer_urls);
+            listing = requester.may_return().await.then_some(cluster_id);
+        }
+        if let Some(original) = listing
             && is_waiting()
         {
             let message =

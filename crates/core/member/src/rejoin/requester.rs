@@ -13,7 +13,7 @@ use super::successor::{has_rejoined, is_successor};
 use crate::history::{Card, Relation};
 use crate::ids::MemberId;
 use store::lineage::FOUNDING_TERM;
-use store::roster::{Member, Roster};
+use store::roster::{Member, Roster, identity};
 
 /// What the data directory contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +45,28 @@ pub struct Report {
     pub members: Vec<Member>,
     /// The removed ids.
     pub removed: Vec<MemberId>,
+}
+
+impl Report {
+    /// Whether this cluster has a member at `peer_urls`, and was created with `token`. That identifies it where its id
+    /// does not: a list that was updated after a change of the members derives another one.
+    pub fn matches(&self, peer_urls: &[String], token: &str) -> bool {
+        let is_known = |id| self.removed.contains(&id) || self.members.iter().any(|member| member.id == id);
+        self.members.iter().any(|member| member.is_at(peer_urls))
+            && self.members.iter().any(|member| is_known(identity::member_id(&member.peer_urls, token, None)))
+    }
+
+    /// Whether a member has served in this cluster.
+    pub fn has_begun(&self) -> bool {
+        self.members.iter().any(Member::has_run)
+    }
+
+    /// For the report of another cluster from the initial member at `url`: whether the flags probably describe a new size
+    /// of that cluster. A majority of new members must then not begin one of their own.
+    pub fn precedes_bootstrap(&self, url: &str, token: &str) -> bool {
+        let peer = self.members.iter().find(|member| member.peer_urls.iter().any(|own| own == url));
+        self.has_begun() && peer.is_some_and(|peer| self.matches(&peer.peer_urls, token))
+    }
 }
 
 impl From<&Roster> for Report {

@@ -6,7 +6,7 @@ use member::ids::MemberId;
 use member::rejoin::Report;
 use net::Dialer;
 use peer::Cluster;
-use store::roster::{Member, identity};
+use store::roster::Member;
 
 /// The responses of some peer URLs. They may come from several clusters.
 pub struct Survey {
@@ -67,14 +67,25 @@ impl Survey {
         token: &str,
     ) -> Option<u64> {
         for (url, Cluster { id, members, .. }) in &self.lists {
-            if *id != derived && members.iter().any(|member| member.is_at(own_urls)) {
-                let mut ids = peer::fetch_removed(dialer, url, PEER_TIMEOUT).await;
-                ids.extend(members.iter().map(|member| member.id));
-                if members.iter().any(|member| ids.contains(&identity::member_id(&member.peer_urls, token, None))) {
-                    return Some(*id);
-                }
+            if *id != derived && report(dialer, url, members).await.matches(own_urls, token) {
+                return Some(*id);
             }
         }
         None
     }
+
+    /// Whether the cluster `derived` has not begun, and one of its initial members serves an
+    /// [earlier one](Report::precedes_bootstrap).
+    pub async fn has_earlier_cluster(&self, dialer: &Dialer, derived: u64, token: &str) -> bool {
+        for (url, Cluster { id, members, .. }) in &self.lists {
+            if *id != derived && report(dialer, url, members).await.precedes_bootstrap(url, token) {
+                return self.begun(derived).next().is_none();
+            }
+        }
+        false
+    }
+}
+
+async fn report(dialer: &Dialer, url: &str, members: &[Member]) -> Report {
+    Report { members: members.to_vec(), removed: peer::fetch_removed(dialer, url, PEER_TIMEOUT).await }
 }

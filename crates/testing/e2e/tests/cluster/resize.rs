@@ -103,7 +103,26 @@ mod timed {
 
 #[tokio::test]
 async fn a_majority_of_new_members_waits_until_it_is_added() {
-    let mut cluster = Cluster::plan("resize-early", 3, &[&FLAGS[..], &["--max-learners=1"]].concat());
+    start_early("resize-early", "--strict-first-start").await;
+}
+
+#[tokio::test]
+async fn new_members_that_reach_the_cluster_wait_without_a_strict_start() {
+    start_early("resize-plain", "--strict-first-start=false").await;
+}
+
+#[tokio::test]
+async fn new_members_of_an_existing_cluster_wait_while_it_is_down() {
+    let mut cluster = Cluster::plan("resize-existing", 3, &["--auto-rejoin", "--initial-cluster-state=existing"]);
+    start(&mut cluster, 1..3);
+    for member in &cluster.members[1..] {
+        member.logged("no other member responds").await;
+    }
+}
+
+/// Grows from one member to three, of which the new ones start before they are added.
+async fn start_early(name: &str, flag: &str) {
+    let mut cluster = Cluster::plan(name, 3, &[&FLAGS[..], &["--max-learners=1", flag]].concat());
     start(&mut cluster, 0..1);
     await_size(&cluster, 1).await;
     cluster.client().put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.unwrap();
@@ -166,10 +185,42 @@ async fn a_learner_exits_when_a_growth_is_taken_back() {
     let mut cluster = Cluster::plan("resize-back", 2, &[&FLAGS[..], &["--auto-promote-learners=false"]].concat());
     start(&mut cluster, 0..1);
     await_size(&cluster, 1).await;
-    resize(&cluster, &[&list(&cluster, 2)]).await.unwrap();
+    assert!(resize(&cluster, &[&list(&cluster, 2)]).await.unwrap().contains("--initial-cluster-state=existing"));
     cluster.members[1].flags(&["--initial-cluster-state=existing"]);
     start(&mut cluster, 1..2);
     cluster.members[1].logged("ready to serve client requests").await;
     resize(&cluster, &[&list(&cluster, 1)]).await.unwrap();
     assert!(cluster.members[1].ended().await.success());
+}
+
+#[tokio::test]
+async fn a_learner_without_entries_finds_its_new_id_when_the_cluster_returns() {
+    let mut cluster = Cluster::plan("resize-again", 3, &[&FLAGS[..], &["--strict-reconfig-check=false"]].concat());
+    let start_alone = async |member: &mut Member| {
+        member.start();
+        until("the peer port is open", async || http1::connect(member.peer_port).await.ok()).await;
+        assert_eq!(http1::get(member.peer_port, "/members").await.status, 200);
+    };
+    start(&mut cluster, 0..2);
+    await_size(&cluster, 2).await;
+    resize(&cluster, &[&list(&cluster, 3)]).await.unwrap();
+
+    // Without a leader, the learner gets its id and no entry.
+    cluster.members[1].kill();
+    cluster.members[0].terminate().await;
+    start_alone(&mut cluster.members[0]).await;
+    start_alone(&mut cluster.members[2]).await;
+    cluster.members[2].logged("joining the cluster under a new id").await;
+    cluster.members[2].kill();
+    cluster.members[1].start();
+    for size in [2, 3] {
+        let list = list(&cluster, size);
+        until("the cluster is resized", async || resize(&cluster, &[&list]).await.ok()).await;
+    }
+
+    cluster.members[0].kill();
+    cluster.members[1].kill();
+    start_alone(&mut cluster.members[2]).await;
+    start(&mut cluster, 0..2);
+    await_size(&cluster, 3).await;
 }

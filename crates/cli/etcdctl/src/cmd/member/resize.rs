@@ -35,8 +35,8 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Adds or removes members, one at a time, until the cluster has those of a list
 
 The list has the form of --initial-cluster. New members are added as learners; start them with this list, and
-with --strict-first-start, --auto-rejoin and --auto-promote-learners, which all members need. A voter is removed only if
-all that remain are running. The command can be interrupted and repeated.
+with --initial-cluster-state=existing. All members need --auto-rejoin and --auto-promote-learners. A voter is removed
+only if all that remain are running. The command can be interrupted and repeated.
 
 --previous is for tools that run the command before each deployment. Only members in that file are removed, and nothing
 is done if it does not exist. A deployment may be the repair of a cluster, so one that does not answer causes only a
@@ -142,7 +142,11 @@ async fn step(client: &mut Client, wanted: &List, previous: Option<&List>) -> st
             remove_voter(client, &leaving, staying[0]).await?;
         }
         Step::Add(name, urls) => match client.member_add_as_learner(urls.to_vec()).await {
-            Ok(_) => out::line(&format!("Added {name} as a learner at {}.", urls.join(",")))?,
+            Ok(_) => {
+                // A deployment tool starts the member itself.
+                let advice = if previous.is_none() { " Start it with --initial-cluster-state=existing." } else { "" };
+                out::line(&format!("Added {name} as a learner at {}.{advice}", urls.join(",")))?;
+            }
             Err(error) if error.has_message(TOO_MANY_LEARNERS) => return Err(Waiting::Learners.into()),
             Err(error) => return Err(error.into()),
         },
