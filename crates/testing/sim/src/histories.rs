@@ -2,11 +2,12 @@
 //!
 //! It runs the real policy of starts, repairs, rejoins and histories, and mirrors how the crates `etcd`, `node` and
 //! `peer` call it. Messages arrive at once and disks never fail, so a case takes milliseconds. That makes it affordable
-//! to [explore] every order of a few [events](Event), besides [random] longer ones.
+//! to [explore] every order of a few [events](Event), besides [random] longer ones and changes of the
+//! [size](sizes).
 //!
 //! ```text
-//!   explore, random ─▶ operator ─▶ world ─▶ start, links, tasks ─▶ process
-//!                                    └────▶ rules ─▶ trail
+//!   explore, random, sizes ─▶ operator ─▶ world ─▶ start, links, tasks ─▶ process
+//!                                           └────▶ rules ─▶ trail
 //! ```
 //!
 //! The checkers must never ask `Lineage` or `Card`, which they test.
@@ -21,6 +22,7 @@ mod process;
 pub mod random;
 mod record;
 mod rules;
+pub mod sizes;
 mod start;
 mod tasks;
 mod trail;

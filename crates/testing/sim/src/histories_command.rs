@@ -3,7 +3,7 @@
 use crate::processor_time::processor_seconds;
 use sim::failure::{Failure, catch};
 use sim::histories::explore::{Case, Setting, explore};
-use sim::histories::{Counts, Mutant, Options, random};
+use sim::histories::{Counts, Mutant, Options, random, sizes};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::ExitCode;
@@ -23,10 +23,12 @@ pub fn run(mut args: &[&str], from: u64) -> Option<ExitCode> {
         ["orders", depth, name] => {
             orders([Setting::all().find(|setting| setting.to_string() == name)?], depth.parse().ok()?, quiet)
         }
-        ["seeds", count] => seeds(from..from.saturating_add(count.parse().ok()?), quiet),
+        ["seeds", count] => seeds(random::run, "", from..from.saturating_add(count.parse().ok()?), quiet),
+        ["sizes", count] => seeds(sizes::run, "sizes ", from..from.saturating_add(count.parse().ok()?), quiet),
         ["replay", ref words @ ..] => {
             let counts = match words.first()?.parse() {
                 Ok(seed) => random::run(seed, verbose),
+                Err(_) if words[0] == "sizes" => sizes::run(words.get(1)?.parse().ok()?, verbose),
                 Err(_) => Case::parse(&words.join(" "))?.run(verbose),
             };
             println!("passed: {counts:?}");
@@ -55,10 +57,9 @@ fn orders(settings: impl IntoIterator<Item = Setting>, depth: usize, options: Op
     failures
 }
 
-fn seeds(seeds: Range<u64>, options: Options) -> Vec<(String, Failure)> {
+fn seeds(run: fn(u64, Options) -> Counts, prefix: &str, seeds: Range<u64>, options: Options) -> Vec<(String, Failure)> {
     let threads = threads();
-    let part =
-        |first| seeds.clone().skip(first).step_by(threads).map(|seed| (seed, catch(|| random::run(seed, options))));
+    let part = |first| seeds.clone().skip(first).step_by(threads).map(|seed| (seed, catch(|| run(seed, options))));
     let results: BTreeMap<u64, Result<Counts, Failure>> = std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads).map(|first| scope.spawn(move || part(first).collect::<Vec<_>>())).collect();
         workers.into_iter().flat_map(|worker| worker.join().expect("failures are caught")).collect()
@@ -66,7 +67,7 @@ fn seeds(seeds: Range<u64>, options: Options) -> Vec<(String, Failure)> {
     let mut counts = Counts::default();
     results.values().flatten().for_each(|passed| counts.add(*passed));
     println!("{} seeds in {:.0} s of CPU time: {counts:?}", results.len(), processor_seconds().unwrap_or(f64::NAN));
-    results.into_iter().filter_map(|(seed, result)| Some((seed.to_string(), result.err()?))).collect()
+    results.into_iter().filter_map(|(seed, result)| Some((format!("{prefix}{seed}"), result.err()?))).collect()
 }
 
 fn report(failures: &[(String, Failure)]) -> ExitCode {

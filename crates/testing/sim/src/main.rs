@@ -73,8 +73,8 @@ fn usage() -> ExitCode {
         "usage: sim replay SEED | sim seeds N [--from SEED] [--members 1..7] | sim minutes N [--from SEED] | \
          sim unlimited-faults N [--from SEED] | sim unlimited-faults replay SEED | sim scenario NAME SEED [MUTANT] | \
          sim repairs N [--from SEED] | sim mutants N [NAME] | sim matrix N [NAME] | sim history N | \
-         sim histories orders DEPTH [SETTING] [MUTANT] | sim histories seeds N [--from SEED] [MUTANT] | \
-         sim histories replay SEED|CASE [MUTANT]"
+         sim histories orders DEPTH [SETTING] [MUTANT] | sim histories seeds|sizes N [--from SEED] [MUTANT] | \
+         sim histories replay [sizes] SEED|CASE [MUTANT]"
     );
     ExitCode::from(2)
 }

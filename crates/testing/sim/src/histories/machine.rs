@@ -49,11 +49,17 @@ pub struct Flags {
     pub joins: bool,
     /// `--force-new-cluster`, until a start succeeds.
     pub is_forced: bool,
+    /// `--auto-promote-learners` and `--max-learners=7`, as in the Helm chart.
+    pub is_pod: bool,
 }
 
 impl Flags {
     pub fn learners_max(self) -> usize {
-        if self.has_other_limits { 1 } else { 2 }
+        match (self.is_pod, self.has_other_limits) {
+            (true, _) => 7,
+            (false, true) => 1,
+            (false, false) => 2,
+        }
     }
 
     pub fn election_ticks(self) -> u32 {

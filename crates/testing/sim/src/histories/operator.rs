@@ -246,14 +246,14 @@ impl World {
         self.promote(leader, id);
     }
 
-    fn add_learner(&mut self, leader: usize, at: usize) -> Option<MemberId> {
+    pub fn add_learner(&mut self, leader: usize, at: usize) -> Option<MemberId> {
         let id = identity::member_id(&url(at), TOKEN, Some(self.state.rng.i64(0..)));
         let learner = Member { id, peer_urls: url(at), is_learner: true, ..Member::default() };
         self.propose_change(leader, &Change::Add(learner, self.state.machines[leader].flags.learners_max()));
         self.process(leader)?.roster().get(id).map(|_| id)
     }
 
-    fn remove(&mut self, leader: usize, node_id: MemberId) -> bool {
+    pub fn remove(&mut self, leader: usize, node_id: MemberId) -> bool {
         self.call(leader, |id| {
             let change = ConfChange {
                 id,

@@ -88,11 +88,13 @@ pub struct Counts {
     pub refusals: u64,
     /// Unconfirmed histories that were stopped.
     pub stops: u64,
+    /// Members that a resize has removed.
+    pub removals: u64,
 }
 
 impl Counts {
     /// Adds the counts of other cases.
-    pub fn add(&mut self, Counts { cases, writes, snapshots, repairs, rejoins, refusals, stops }: Counts) {
+    pub fn add(&mut self, Counts { cases, writes, snapshots, repairs, rejoins, refusals, stops, removals }: Counts) {
         self.cases += cases;
         self.writes += writes;
         self.snapshots += snapshots;
@@ -100,5 +102,6 @@ impl Counts {
         self.rejoins += rejoins;
         self.refusals += refusals;
         self.stops += stops;
+        self.removals += removals;
     }
 }

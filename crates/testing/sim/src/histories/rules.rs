@@ -73,6 +73,12 @@ impl World {
             let older = self.machines().find(has_older);
             require(Rule::NoSecondCluster, older.is_none(), format_args!("m{at} begins anew without {older:?}"));
         }
+        // After a resize, the list derives other ids than those that have run.
+        if machine.flags.is_pod && self.trail(at).has_elected && self.trail(at).ran.is_empty() {
+            let has_older = |&other: &usize| !self.trail(other).ran.is_empty() && self.differ(at, other);
+            let older = (0..self.state.founders).find(has_older);
+            require(Rule::NoSecondCluster, older.is_none(), format_args!("m{at} begins anew beside {older:?}"));
+        }
     }
 
     fn on_disks(&self) -> Writes {

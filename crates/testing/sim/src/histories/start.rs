@@ -2,7 +2,7 @@
 //!
 //! A start that would wait for its peers exits here, and is repeated when anything has changed.
 
-use super::machine::{Exit, initial_cluster, is_at, url};
+use super::machine::{Exit, TOKEN, initial_cluster, is_at, url};
 use super::options::Mutant;
 use super::process::Process;
 use super::trail::Trail;
@@ -20,7 +20,7 @@ use prost::Message as _;
 use proto::raftpb::{ConfChange, ConfChangeType};
 use std::time::Duration;
 use store::AlarmKind;
-use store::roster::{self, Member};
+use store::roster::{self, Member, identity};
 
 /// A segment of the write-ahead log holds a few entries.
 const SEGMENT_BYTES: u64 = 512;
@@ -101,13 +101,18 @@ impl World {
             let Some((identity, start)) = self.bootstrap(at) else {
                 return self.rejoin(at, disk, Data::Empty, None)?.ok_or_else(|| Refused::Because(String::new()));
             };
+            if at >= self.state.founders {
+                return Err(Refused::Because("--initial-cluster lacks its name".to_owned()));
+            }
             let own = Plan { identity, start, is_initialized: false, join_members: Vec::new() };
             if self.state.founders == 1 {
                 return Ok(own);
             }
-            return Ok(self
-                .rejoin(at, disk, Data::FirstStart(identity.member_id), Some(identity.cluster_id))?
-                .unwrap_or(own));
+            let other = self.rejoin(at, disk, Data::FirstStart(identity.member_id), Some(identity.cluster_id))?;
+            if other.is_none() && self.has_earlier_cluster(at, identity.cluster_id) {
+                self.remember_run(at, disk, identity.member_id);
+            }
+            return Ok(other.unwrap_or(own));
         };
         let restart = |start| Ok(Plan { identity, start, is_initialized: true, join_members: Vec::new() });
         if self.state.machines[at].flags.is_forced {
@@ -149,6 +154,29 @@ impl World {
         self.peers_in(at, cluster_id).map(|(_, peer)| Report::from(peer.roster())).collect()
     }
 
+    /// The peers in `--initial-cluster` that answer for a cluster other than `derived`.
+    fn strangers(&self, at: usize, derived: u64) -> impl Iterator<Item = (usize, &Process)> {
+        let named = (0..self.state.founders).filter(move |_| at < self.state.founders);
+        let peers = named.filter_map(move |other| Some((other, self.reach(at, other)?)));
+        peers.filter(move |(_, peer)| peer.identity.cluster_id != derived)
+    }
+
+    fn has_earlier_cluster(&self, at: usize, derived: u64) -> bool {
+        let mut strangers = self.strangers(at, derived);
+        strangers.any(|(other, peer)| Report::from(peer.roster()).precedes_bootstrap(&url(other)[0], TOKEN))
+            && !self.reports(at, derived).iter().any(Report::has_begun)
+    }
+
+    /// The clusters that list a member whose flags have derived its id and another cluster.
+    pub fn original_clusters(&self, at: usize, data: Data, derived: u64) -> impl Iterator<Item = (u64, Report)> {
+        let reports = self.strangers(at, derived).map(|(_, it)| (it.identity.cluster_id, Report::from(it.roster())));
+        reports.filter(move |(_, report)| {
+            self.state.machines[at].flags.auto_rejoin
+                && data == Data::FirstStart(identity::member_id(&url(at), TOKEN, None))
+                && report.matches(&url(at), TOKEN)
+        })
+    }
+
     /// Returns the plan to join under another id, or `None` if the member may start as it is.
     fn rejoin(&mut self, at: usize, disk: &SimDisk, data: Data, cluster: Option<u64>) -> Result<Option<Plan>, Refused> {
         let listing = || {
@@ -156,6 +184,8 @@ impl World {
             peers.find(|peer| peer.calls(at)).map(|peer| peer.identity.cluster_id)
         };
         let cluster_id = cluster.or_else(listing).ok_or_else(|| Refused::Because("no peer lists it".to_owned()))?;
+        let original = self.original_clusters(at, data, cluster_id).next();
+        let (cluster_id, data) = original.map_or((cluster_id, data), |(id, _)| (id, Data::Empty));
         let reports = self.reports(at, cluster_id);
         let listed = || reports.iter().flat_map(|report| &report.members);
         let member_id = match rejoin::next(data, &url(at), &reports) {

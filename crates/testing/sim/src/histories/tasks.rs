@@ -10,6 +10,7 @@ use member::corruption::UNKNOWN_MEMBER;
 use member::first_start;
 use member::history::{self, unconfirmed};
 use member::ids::MemberId;
+use member::log::Identity;
 use member::rejoin::{self, Change, Data, Request, Step};
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -20,7 +21,13 @@ use store::{AlarmKind, roster};
 
 impl World {
     pub fn run_tasks(&mut self, at: usize) {
-        for task in [Self::exit_if_removed, Self::publish, Self::watch_history, Self::complete_replacements] {
+        for task in [
+            Self::exit_if_removed,
+            Self::exit_if_listed_elsewhere,
+            Self::publish,
+            Self::watch_history,
+            Self::complete_replacements,
+        ] {
             if self.processes[at].is_some() {
                 task(self, at);
             }
@@ -50,12 +57,10 @@ impl World {
             self.running(at).has_refuted = true;
             return;
         }
-        let step = rejoin::next(Data::Intact(identity.member_id), &url(at), &self.reports(at, identity.cluster_id));
-        let may_return = !matches!(step, Step::Start | Step::Ask(Request { old: None, .. }));
         if self.processes[at].is_none() {
             return;
         }
-        if !(is_first_start || may_return && self.state.machines[at].flags.auto_rejoin) {
+        if !(is_first_start || self.may_return(at, identity)) {
             return self.exit(at, Exit::Removed);
         }
         if is_first_start {
@@ -64,6 +69,22 @@ impl World {
             first_start::begin(&disk, first_start::Role::Joiner).expect("the disk is healthy");
         }
         self.exit(at, Exit::Failed("it was removed, and may return".to_owned()));
+    }
+
+    fn may_return(&self, at: usize, identity: Identity) -> bool {
+        let step = rejoin::next(Data::Intact(identity.member_id), &url(at), &self.reports(at, identity.cluster_id));
+        self.state.machines[at].flags.auto_rejoin && !matches!(step, Step::Start | Step::Ask(Request { old: None, .. }))
+    }
+
+    fn exit_if_listed_elsewhere(&mut self, at: usize) {
+        let own = self.running(at);
+        let is_waiting = own.first_start.is_some() && own.core.status().leader_changes == 0;
+        let (data, derived) = (Data::FirstStart(own.id()), own.identity.cluster_id);
+        let (identity, is_empty) = (own.identity, own.roster().members().len() == 0);
+        let is_listed = || self.original_clusters(at, data, derived).any(|(_, report)| report.has_begun());
+        if is_waiting && (is_listed() || is_empty && self.may_return(at, identity)) {
+            self.exit(at, Exit::Failed("a cluster that has begun lists it".to_owned()));
+        }
     }
 
     fn publish(&mut self, at: usize) {
@@ -145,17 +166,22 @@ impl World {
     }
 
     fn complete_replacements(&mut self, at: usize) {
-        let learners_max = self.state.machines[at].flags.learners_max();
+        let flags = self.state.machines[at].flags;
         let own = self.running(at);
         if !own.leads() {
             return;
         }
-        let (addition, promotion) =
-            (rejoin::addition(own.roster(), learners_max), rejoin::promotions(own.roster()).next());
+        let addition = rejoin::addition(own.roster(), flags.learners_max());
+        let due: Vec<MemberId> = match flags.is_pod {
+            true => own.peers().filter(|it| it.is_learner && it.has_run()).map(|it| it.id).collect(),
+            false => rejoin::promotions(own.roster()).take(1).collect(),
+        };
         if let Some(change) = addition {
             self.propose_change(at, &change);
-        } else if let Some(learner) = promotion {
-            self.promote(at, learner);
+        } else {
+            for learner in due {
+                self.promote(at, learner);
+            }
         }
     }
 

@@ -12,7 +12,7 @@ use raft::Message;
 use std::collections::VecDeque;
 use std::fmt::Arguments;
 
-pub const MACHINES_MAX: usize = 5;
+pub const MACHINES_MAX: usize = 7;
 /// Open connections are checked once in this many rounds. A round has one tick.
 const RECHECK_ROUNDS: u32 = 3;
 /// Without a leader, a phase ends after this many rounds without a change. They contain two elections of each member.
@@ -38,7 +38,7 @@ pub enum Link {
 pub struct State {
     pub options: Options,
     pub rng: Rng,
-    /// How many machines `--initial-cluster` names on those that begin the cluster.
+    /// How many machines `--initial-cluster` names on those that begin the cluster. A resize changes it.
     pub founders: usize,
     /// Whether the write-ahead logs keep all entries, before and after a restore. Otherwise they keep almost none.
     pub keeps_log: [bool; 2],

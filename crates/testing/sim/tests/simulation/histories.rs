@@ -33,7 +33,7 @@ fn run(text: &str, mutant: Option<Mutant>) -> Counts {
 }
 
 fn assert_covers_everything(counts: Counts) {
-    let Counts { cases, writes, snapshots, repairs, rejoins, refusals, stops } = counts;
+    let Counts { cases, writes, snapshots, repairs, rejoins, refusals, stops, removals: _ } = counts;
     assert!([cases, writes, snapshots, repairs, rejoins, refusals, stops].iter().all(|count| *count > 0), "{counts:?}");
 }
 

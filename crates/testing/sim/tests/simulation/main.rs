@@ -6,3 +6,4 @@ mod halts;
 mod histories;
 mod scenarios;
 mod seeds;
+mod sizes;
