@@ -7,6 +7,7 @@
 pub(crate) mod bootstrap;
 mod device;
 mod launcher;
+pub(crate) mod restore;
 
 use self::launcher::{Launcher, Process, is_given};
 use archive::write::Health;

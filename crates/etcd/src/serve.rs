@@ -3,11 +3,11 @@
 use crate::exit::exit_by_signal;
 use crate::signals::Signals;
 use crate::{Failure, Server, StartError, archiver, limits};
-use config::Config;
-use futures_util::future::BoxFuture;
+use config::{Config, InitialRestore};
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use net::{Edge, descriptors};
 use node::Handle;
-use quorate::program::{self, Archiver, Host, notify};
+use quorate::program::{self, Archiver, Backup, Host, notify};
 use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -122,6 +122,18 @@ impl Host for Program {
         revision: i64,
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(archiver::bootstrap::check(config, cluster_id, revision))
+    }
+
+    fn read_backup<'a>(
+        &self,
+        config: &'a Config,
+        restore: &'a InitialRestore,
+    ) -> LocalBoxFuture<'a, Result<Backup, String>> {
+        Box::pin(async { archiver::restore::read(config, restore).await.map_err(|error| error.to_string()) })
+    }
+
+    fn record_restore<'a>(&self, config: &'a Config) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async { archiver::restore::record(config).await.map_err(|error| error.to_string()) })
     }
 
     fn opened(&self) {

@@ -11,6 +11,7 @@ mod hindsight;
 mod identity;
 mod ignored;
 mod import;
+pub mod initial_restore;
 mod learners;
 mod old_etcd;
 mod peer_ports;

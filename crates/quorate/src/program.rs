@@ -1,5 +1,6 @@
 //! What the programs of this project need besides the public API. It may change in any version.
 
+pub use crate::boot::initial_restore::Backup;
 pub use crate::flags::parse as parse_flags;
 pub use crate::secure::{HTTP, HTTP1, pair};
 pub use crate::server::host::{Archiver, Host};

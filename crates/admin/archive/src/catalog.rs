@@ -182,7 +182,7 @@ impl Catalog {
         let mut catalog = Catalog::default();
         let mut add = |entry| match entry {
             Entry::Object(name, bytes) if is_wanted(&name) => catalog.add(name, bytes),
-            Entry::Object(..) => {}
+            Entry::Object(..) | Entry::Restored => {}
             Entry::OtherVersion => catalog.has_other_version = true,
         };
         location.list(directory, indexes, &mut add).await?;

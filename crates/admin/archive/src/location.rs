@@ -24,7 +24,7 @@ pub use self::bucket::Credentials;
 use self::bucket::{Bucket, Service};
 pub(crate) use self::listing::{Entry, Indexes};
 pub use self::mounts::check_mounted;
-use crate::name::{Name, ROOT, TimelineId};
+use crate::name::{Name, RESTORED, ROOT, TimelineId};
 use crate::scratch::blocking;
 use crate::{Error, Report};
 
@@ -74,6 +74,12 @@ impl Location {
     /// From now on, requests are repeated for some minutes while the store fails.
     pub fn wait_out_failures(&self, warn: Report) {
         self.bucket.iter().for_each(|bucket| bucket.http.wait_out_failures(warn.clone()));
+    }
+
+    /// Records that a restored cluster has begun, which may be long before its first snapshot is stored here.
+    pub async fn mark_restored(&self) -> Result<(), Error> {
+        let written = self.objects.put(&Key::from(RESTORED), "A restored cluster uses this location.\n".into()).await;
+        written.map(drop).map_err(|error| self.failed("write to", error))
     }
 
     pub(crate) fn is_directory(&self) -> bool {

@@ -8,6 +8,8 @@ use crate::Time;
 
 /// The directory below a location that holds all objects.
 pub const ROOT: &str = "etcd-archive";
+/// The object that records that a restored cluster has begun.
+pub const RESTORED: &str = "etcd-archive/restored";
 /// The directory of this version of the format.
 pub const VERSION: &str = "v1";
 /// The sequence numbers that an index covers. They differ only in their last three digits.

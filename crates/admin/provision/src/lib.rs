@@ -33,7 +33,7 @@ pub use error::{Error, Skip, Warn, Warning};
 pub use host::{Address, Host, check_name};
 pub use init::{archive_location, init};
 pub use remove::{remove_client, remove_member};
-pub use restore::{Backup, Layout};
+pub use restore::{Backup, Layout, first_revision};
 pub use rotate::{Checks, Rotation, Step, rotate};
 pub use texts::STATE_DIRECTORY;
 pub use update::{Changes, Renewal, Renewed, renew};

@@ -29,7 +29,7 @@ const DROPPED: [&str; 3] = ["wal-dir", "force-new-cluster", "begin-anew"];
 ///
 /// Clients have seen later revisions than the backup, and may have seen those of an earlier restore of which no trace is
 /// left. Only the time orders two such restores, so the revision follows the clock, faster than any cluster writes.
-fn first_revision(highest: i64, now: SystemTime) -> Result<i64> {
+pub fn first_revision(highest: i64, now: SystemTime) -> Result<i64> {
     let time = now.duration_since(UNIX_EPOCH + EPOCH).map_err(|_| Error::Clock)?;
     let revision = time.as_millis() as i64 * REVISIONS_PER_MILLISECOND;
     Ok(if revision > highest { revision } else { highest.saturating_add(offline::BUMP_MARGIN as i64) })

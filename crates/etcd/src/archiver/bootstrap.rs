@@ -12,12 +12,20 @@ use syntax::shell_word;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A store that cannot be read only causes a warning. A new cluster must not depend on its backup.
+/// Without `--archive-exclusive`, a store that cannot be read only causes a warning.
 pub(crate) async fn check(config: &Config, cluster_id: u64, known: i64) -> Result<(), String> {
+    let Some(location) = config.archive_location.as_ref().filter(|_| !config.begin_anew) else { return Ok(()) };
+    // A higher revision is that of running peers.
+    if config.archive_exclusive && known <= 1 {
+        return check_unused(config)
+            .await
+            .map_err(|reason| format!("{reason}. To begin all the same, set ETCD_BEGIN_ANEW=true for this start"));
+    }
     // Other configurations keep etcd's behaviour.
-    let applies = config.security.clients.issuer.is_some() && !config.begin_anew;
-    let Some(location) = config.archive_location.as_ref().filter(|_| applies) else { return Ok(()) };
-    let error = match tokio::time::timeout(TIMEOUT, last_revision(config, location.clone(), cluster_id)).await {
+    if config.security.clients.issuer.is_none() {
+        return Ok(());
+    }
+    let error = match tokio::time::timeout(TIMEOUT, last_revision(config, cluster_id)).await {
         Ok(Ok(revision)) if revision <= known => return Ok(()),
         Ok(Ok(revision)) => {
             return Err(format!(
@@ -34,9 +42,41 @@ pub(crate) async fn check(config: &Config, cluster_id: u64, known: i64) -> Resul
     Ok(())
 }
 
-async fn last_revision(config: &Config, location: String, cluster_id: u64) -> Result<i64, archive::Error> {
+/// Succeeds only if no cluster has used `--archive-location`. Ids are not compared, because the flags derive another one
+/// after a change of the size.
+pub(super) async fn check_unused(config: &Config) -> Result<(), String> {
+    let location = config.archive_location.as_deref().unwrap_or_default();
+    let is_used = async {
+        let Some(location) = open(config).await? else { return Ok(false) };
+        location.is_used().await
+    };
+    match tokio::time::timeout(TIMEOUT, is_used).await {
+        Ok(Ok(false)) => Ok(()),
+        Ok(Ok(true)) => Err(format!(
+            "{location} shows that this cluster has run before. If other members still have their data, start them first. \
+             Otherwise give that location as --initial-restore-from, and a new one as --archive-location (with Helm, \
+             restore.location and backup.location)"
+        )),
+        Ok(Err(error)) => Err(format!("{location} may have data of this cluster, and cannot be read: {error}")),
+        Err(_) => Err(format!("{location} may have data of this cluster, and has not answered in time")),
+    }
+}
+
+async fn last_revision(config: &Config, cluster_id: u64) -> Result<i64, archive::Error> {
+    let Some(location) = open(config).await? else { return Ok(0) };
+    archive::read::last_revision(&location, cluster_id).await
+}
+
+/// Those of the archiver.
+pub(super) fn credentials(config: &Config) -> Credentials {
     let is_cloud =
         config.archive_args.iter().any(|it| matches!(&**it, "--cloud-credentials" | "--cloud-credentials=true"));
+    if is_cloud { Credentials::Cloud } else { Credentials::Environment }
+}
+
+/// Opens `--archive-location`, unless it is a directory that does not exist yet.
+async fn open(config: &Config) -> Result<Option<Location>, archive::Error> {
+    let (location, credentials) = (config.archive_location.clone().unwrap_or_default(), credentials(config));
     // A mount can hang.
     let opened = net::blocking(move || {
         let path = Path::new(&location);
@@ -47,12 +87,7 @@ async fn last_revision(config: &Config, location: String, cluster_id: u64) -> Re
         let is_new = path.try_exists().is_ok_and(|exists| !exists)
             && !path.is_symlink()
             && path.parent().is_some_and(Path::is_dir);
-        (!is_new)
-            .then(|| Location::open(&location, if is_cloud { Credentials::Cloud } else { Credentials::Environment }))
-            .transpose()
+        (!is_new).then(|| Location::open(&location, credentials)).transpose()
     });
-    match opened.await? {
-        Some(location) => archive::read::last_revision(&location, cluster_id).await,
-        None => Ok(0),
-    }
+    opened.await
 }

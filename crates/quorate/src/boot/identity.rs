@@ -90,7 +90,7 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     }
 }
 
-fn is_first_start(config: &Config) -> bool {
+pub fn is_first_start(config: &Config) -> bool {
     config.data_dir.join(dirs::FIRST_START).exists()
 }
 

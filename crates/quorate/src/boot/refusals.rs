@@ -59,7 +59,8 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), StartError> {
         );
         return Err(refused(config, message));
     }
-    if config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists() {
+    let is_interrupted = config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists();
+    if is_interrupted && config.initial_restore.is_none() {
         let message = format!(
             "--data-dir {data_dir} holds a restore that was interrupted (restore.partial): restore the backup again"
         );

@@ -4,10 +4,11 @@
 //! archiver. The member therefore calls its host at these steps, and does not know which host it has.
 
 use super::lifecycle_log;
+use crate::boot::initial_restore::Backup;
 use crate::{Failure, options};
-use config::Config;
+use config::{Config, InitialRestore};
 use disk::OsDisk;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use net::{Edge, descriptors};
 use node::{Handle, Running, tasks};
 use os::threads::guarded;
@@ -46,6 +47,20 @@ pub trait Host: Send + Sync {
         _cluster_id: u64,
         _revision: i64,
     ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Reads the backup with which the cluster begins. Fails if [`Host::record_restore`] has ever succeeded.
+    fn read_backup<'a>(
+        &self,
+        _config: &'a Config,
+        _restore: &'a InitialRestore,
+    ) -> LocalBoxFuture<'a, Result<Backup, String>> {
+        Box::pin(async { Err("only the program etcd can read a backup".to_owned()) })
+    }
+
+    /// Records outside the data directories that the restored cluster begins.
+    fn record_restore<'a>(&self, _config: &'a Config) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
 

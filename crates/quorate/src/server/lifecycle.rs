@@ -5,7 +5,7 @@ use super::lifecycle_log;
 use super::opening::{self, Listeners};
 use super::progress::{Started, State, Stop};
 use crate::bind::{self, Bound};
-use crate::boot::{self, Booted, Discovered};
+use crate::boot::{self, Booted, Discovered, initial_restore};
 use crate::options;
 use crate::secure::records::Records;
 use crate::secure::renewal::Renewals;
@@ -92,6 +92,9 @@ async fn run_member(
     };
     let secure = &*held.secure.insert(secure);
     let planned = async {
+        if let Some(restore) = &config.initial_restore {
+            return initial_restore::plan(config, &secure.dialer, host.read_backup(config, restore)).await.map(Some);
+        }
         let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
         if let Some((cluster_id, revision)) = plan.new_cluster() {
             host.check_bootstrap(config, cluster_id, revision)
@@ -220,10 +223,12 @@ async fn run_member(
         state.send_modify(|state| state.fail(failure));
         Stop::Gracefully
     };
+    let serving = async {
+        initial_restore::complete(config, &handle, async || host.record_restore(config).await).await;
+        serve_clients(config, &disk, &edge, &running, clients, &stopped, ready).await
+    };
     let how = tokio::select! {
-        error = serve_clients(config, &disk, &edge, &running, clients, &stopped, ready) => {
-            fail(Failure::FirstStart(error)).await
-        }
+        error = serving => fail(Failure::FirstStart(error)).await,
         () = host.removed(&running, &disk) => {
             let replaced = boot::check_replaced(config, &secure.dialer, &disk, &handle).await;
             fail(replaced.map_or_else(Failure::FirstStart, |()| Failure::Removed)).await

@@ -1,7 +1,7 @@
 //! Turns flags, the environment and the configuration file into one validated [`Config`].
 //!
 //! [`parse_with`] takes the arguments, the environment and a file reader, and returns an [`Action`]. This crate never
-//! prints or exits. Only the program `etcd` uses it; the crates below it take small settings of their own.
+//! prints or exits. The crates below `quorate` take small settings of their own.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -17,6 +17,6 @@ pub use flags::file::read;
 pub use flags::help::{FlagHelp, flag_help};
 pub use parse::{Action, Exit, parse, parse_with};
 pub use settings::{
-    ClusterError, ClusterState, Config, DataDirError, Discovery, DiscoveryService, InitialCluster, Login, Resolve,
-    Retention, Security, Side,
+    ClusterError, ClusterState, Config, DataDirError, Discovery, DiscoveryService, InitialCluster, InitialRestore,
+    Login, Resolve, Retention, Security, Side, password_in_file,
 };

@@ -12,6 +12,7 @@ mod from_flags;
 pub(crate) mod host;
 mod log;
 mod misread;
+mod restore;
 mod security;
 mod start_record;
 mod tracing;
@@ -20,9 +21,11 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use self::auth::password_in_file;
 pub use cluster::{ClusterError, InitialCluster, Resolve};
 pub use compaction::Retention;
 pub use discovery::{Discovery, DiscoveryService, Login};
+pub use restore::InitialRestore;
 pub use security::{Security, Side};
 
 use crate::gates;
@@ -130,6 +133,10 @@ pub struct Config {
     pub archive_location: Option<String>,
     /// Further arguments of `etcdctl archive run`.
     pub archive_args: Vec<String>,
+    /// No other cluster uses that location, so any data there is of this one.
+    pub archive_exclusive: bool,
+    /// The backup with which a new cluster begins.
+    pub initial_restore: Option<InitialRestore>,
     /// Begin empty, or with the data of an earlier restore, although the archive has data of a cluster with the same id.
     pub begin_anew: bool,
     /// Import or join although etcd has keys of API version 2.

@@ -56,12 +56,12 @@ const ALLOWED: &[(&str, &str)] = &[
     ("provision", "archive inspect offline quorate-client proto"),
     ("cmdline", "past archive inspect quorate-client offline proto"),
     ("etcdutl", "cmdline provision past archive inspect quorate-client offline"),
-    ("etcdctl", "etcdutl cmdline namespace past archive inspect offline quorate-client proto"),
+    ("etcdctl", "etcdutl cmdline config namespace past archive inspect offline quorate-client proto"),
     ("client", "quorate-client"),
     (
         "etcd",
         "quorate api config node traces net telemetry etcdctl etcdutl cmdline quorate-client member disk proxy grpc \
-         archive",
+         archive provision",
     ),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto"),

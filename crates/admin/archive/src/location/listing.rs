@@ -14,7 +14,7 @@ use object_store::path::Path as Key;
 
 use super::Location;
 use super::bucket::Bucket;
-use crate::name::{BLOCK, Label, Name, ROOT, TimelineId, VERSION};
+use crate::name::{BLOCK, Label, Name, RESTORED, ROOT, TimelineId, VERSION};
 use crate::{Error, Identities, Recipients};
 
 const CONCURRENT_BLOCKS: usize = 12;
@@ -25,6 +25,8 @@ pub(crate) enum Entry {
     Object(Name, u64),
     /// An object of another version of the format.
     OtherVersion,
+    /// The object [`RESTORED`].
+    Restored,
 }
 
 /// Whether a listing may rely on indexes.
@@ -56,6 +58,13 @@ impl Location {
             }
             None => self.list(ROOT, Indexes::Used, &mut drop).await,
         }
+    }
+
+    /// Whether it has an archive of any cluster, or the record of [`Location::mark_restored`].
+    pub async fn is_used(&self) -> Result<bool, Error> {
+        let mut has_objects = false;
+        self.list(ROOT, Indexes::Used, &mut |_| has_objects = true).await?;
+        Ok(has_objects)
     }
 
     /// Passes the objects below a directory to `each`, in any order. One may be passed twice.
@@ -195,6 +204,7 @@ fn entry(path: &str, bytes: u64) -> Option<Entry> {
     let version = path.split('/').nth(1).filter(|version| *version != VERSION);
     match version.and_then(|version| version.strip_prefix('v')?.parse::<u32>().ok()) {
         Some(_) => Some(Entry::OtherVersion),
+        None if path == RESTORED => Some(Entry::Restored),
         None => Name::parse(path).map(|name| Entry::Object(name, bytes)),
     }
 }

@@ -16,14 +16,17 @@ pub(super) fn settings(values: &Values, read: Read<'_>, records: &mut Vec<Record
     let tokens = token_kind(&text, values.uint("auth-token-ttl"), read, records)
         .map_err(|reason| format!("--auth-token {text:?}: {reason}"))?;
     let path = values.text("initial-root-password-file");
-    let initial_root_password = (!path.is_empty()).then(|| password(&read(&path)?)).transpose();
+    let initial_root_password = (!path.is_empty()).then(|| password_in_file(&read(&path)?).map(Secret)).transpose();
     let initial_root_password =
         initial_root_password.map_err(|reason| format!("--initial-root-password-file {path:?}: {reason}"))?;
     Ok(Settings { tokens, bcrypt_cost: bcrypt_cost(values.uint("bcrypt-cost"), records), initial_root_password })
 }
 
-/// Editors add a byte order mark and line ends, which nobody would type at a login.
-fn password(content: &[u8]) -> Result<Secret, String> {
+/// The password in a file with this content. Editors add a byte order mark and line ends, which nobody would type at a login.
+///
+/// # Errors
+/// If it is not one line of a valid length.
+pub fn password_in_file(content: &[u8]) -> Result<String, String> {
     let text =
         str::from_utf8(content).unwrap_or_default().trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
     if !(1..=PASSWORD_BYTES_MAX).contains(&text.len()) || text.contains(char::is_control) {
@@ -31,7 +34,7 @@ fn password(content: &[u8]) -> Result<Secret, String> {
             "the file must have one line in UTF-8, with a password of 1 to {PASSWORD_BYTES_MAX} bytes"
         ));
     }
-    Ok(Secret(text.to_owned()))
+    Ok(text.to_owned())
 }
 
 /// Parses `TYPE[,NAME=VALUE]...`.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::{
     ClusterState, Config, DEFAULT_NAME, Discovery, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, LEASE_CHECKPOINT_INTERVAL,
-    QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, security,
-    start_record, tracing,
+    QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, restore,
+    security, start_record, tracing,
 };
 use crate::flags::{Read, Value, Values};
 use crate::gates::{self, Gates, HASH_CHECK};
@@ -90,6 +90,8 @@ impl Config {
             strict_first_start: values.boolean("strict-first-start"),
             torn_tail_timeout: non_negative(values, "torn-tail-timeout")?,
             archive_location: Some(values.text("archive-location")).filter(|location| !location.is_empty()),
+            archive_exclusive: values.boolean("archive-exclusive"),
+            initial_restore: restore::settings(values)?,
             begin_anew: values.boolean("begin-anew"),
             archive_args: security::list(values, "archive-args"),
             discard_v2_keys: values.boolean("discard-v2-keys"),
@@ -203,6 +205,12 @@ impl Config {
         }
         if self.audit_log.is_none() && !self.audit_read_prefixes.is_empty() {
             return Err("--audit-read-prefixes needs --audit-log".to_owned());
+        }
+        if self.archive_location.is_none() && self.archive_exclusive {
+            return Err("--archive-exclusive needs --archive-location".to_owned());
+        }
+        if self.initial_restore.is_some() && self.discovery.is_some() {
+            return Err("--initial-restore-from needs --initial-cluster instead of discovery".to_owned());
         }
         if self.archive_location.is_none() && !self.archive_args.is_empty() {
             return Err("--archive-args needs --archive-location".to_owned());

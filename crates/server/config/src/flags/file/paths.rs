@@ -5,8 +5,16 @@ use crate::flags::{Value, Values};
 use std::path::Path;
 
 /// The flags that are paths, besides those whose names end with `-file`.
-const PATHS: [&str; 7] =
-    ["data-dir", "wal-dir", "audit-log", "archive-location", "discovery-cert", "discovery-key", "discovery-cacert"];
+const PATHS: [&str; 8] = [
+    "data-dir",
+    "wal-dir",
+    "audit-log",
+    "archive-location",
+    "initial-restore-from",
+    "discovery-cert",
+    "discovery-key",
+    "discovery-cacert",
+];
 /// The log outputs that are not files.
 const STREAMS: [&str; 4] = ["default", "stderr", "stdout", "systemd/journal"];
 

@@ -4,6 +4,7 @@ mod changes;
 mod damage;
 mod encryption;
 mod histories;
+mod initial_restore;
 mod keys;
 mod outages;
 mod retention;

@@ -1,0 +1,144 @@
+//! `--initial-restore-from`: begins a new cluster with a backup, once (`docs/decisions/033-initial-restore.md`).
+//!
+//! Only the first member by name restores, as a cluster of one, and adds the others as learners. Until then they wait for
+//! it in a strict first start.
+//!
+//! Invariants:
+//!
+//! - The first member never begins an empty cluster, so the others cannot either.
+//! - It restores only after all others have answered that they are empty.
+//! - It serves only after the restore is recorded outside the data directories.
+
+use super::errors::refused;
+use super::identity::{self, is_first_start};
+use super::plan::Plan;
+use super::rejoin::Survey;
+use crate::{StartError, notify};
+use config::{Config, InitialCluster};
+use member::boot::Start;
+use net::Dialer;
+use node::{Handle, NewRole};
+use std::fs::File;
+use std::os::fd::AsRawFd;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use syntax::url;
+use telemetry::logging::throttle::Throttle;
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the same reason for waiting is logged.
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// The time that the service manager is asked to allow for a restore.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(1800);
+
+/// The state with which a cluster begins.
+pub struct Backup {
+    /// A snapshot file.
+    pub file: Arc<File>,
+    /// Added to its revision.
+    pub bump_revision: u64,
+}
+
+/// The initial members, if this one is the first.
+fn cluster_of_first(config: &Config) -> Option<InitialCluster> {
+    config.join_cluster().ok().filter(|cluster| cluster.members.keys().next() == Some(&config.name))
+}
+
+/// Like [`identity::plan`], but awaits `backup` and restores it instead of beginning an empty cluster. The wait for the
+/// other members has no time limit.
+pub async fn plan(
+    config: &Config,
+    dialer: &Dialer,
+    backup: impl Future<Output = Result<Backup, String>>,
+) -> Result<Plan, StartError> {
+    let Some(cluster) = cluster_of_first(config) else { return identity::plan(config, dialer, None).await };
+    let refusal = |reason: String| refused(config, format!("cannot restore (--initial-restore-from): {reason}"));
+    let mut warnings = Throttle::new(LOG_INTERVAL);
+    loop {
+        let plan = identity::plan(config, dialer, None).await?;
+        if !matches!(plan.start, Start::New(_)) || (plan.is_initialized && !is_first_start(config)) {
+            return Ok(plan);
+        }
+        let mut survey = Survey::take(dialer, &cluster.other_urls(&config.name)).await;
+        survey.retain(plan.identity.cluster_id);
+        if survey.begun(plan.identity.cluster_id).next().is_some() {
+            return Ok(plan);
+        } else if plan.is_initialized {
+            let reason = "this member has started without the flag: omit it, or delete the data of all members";
+            return Err(refusal(reason.to_owned()));
+        }
+        let Some(reason) = obstacle(survey) else { break };
+        if warnings.due(&reason, Instant::now()).is_some() {
+            tracing::warn!(reason, "waiting to restore until all other members have answered that they are empty");
+        }
+        notify::extend_start(RESTORE_TIMEOUT, &format!("waiting to restore: {reason}"));
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    let learners = cluster.members.len() - 1;
+    if config.max_learners < learners {
+        return Err(refusal(format!("all members need --max-learners={learners} or more")));
+    }
+    notify::extend_start(RESTORE_TIMEOUT, "restoring");
+    restore(config, &cluster, &backup.await.map_err(refusal)?).map_err(|error| refusal(error.to_string()))?;
+    identity::plan(config, dialer, None).await
+}
+
+/// Why some peer may have data. One that has not loaded its members yet looks empty too.
+fn obstacle(Survey { lists, failures }: Survey) -> Option<String> {
+    let is_empty =
+        |list: &peer::Cluster| !list.members.is_empty() && list.card.as_ref().is_some_and(|it| it.lineage.is_blank());
+    let with_data = lists.iter().filter(|(_, list)| !is_empty(list)).map(|(url, _)| format!("{url}: it may have data"));
+    with_data.chain(failures).next()
+}
+
+fn restore(config: &Config, cluster: &InitialCluster, backup: &Backup) -> Result<(), offline::Error> {
+    let urls = url::to_strings(&cluster.members[&config.name]);
+    let restored = offline::restore(&offline::Restore {
+        snapshot: format!("/dev/fd/{}", backup.file.as_raw_fd()).into(),
+        data_dir: config.data_dir.clone(),
+        wal_dir: config.wal_dir.clone(),
+        name: config.name.clone(),
+        initial_cluster: urls.iter().map(|url| format!("{}={url}", config.name)).collect::<Vec<_>>().join(","),
+        initial_cluster_token: config.initial_cluster_token.clone(),
+        initial_advertise_peer_urls: urls.join(","),
+        skip_hash_check: false,
+        bump_revision: backup.bump_revision,
+        lock_timeout: Some(RETRY_INTERVAL),
+    })?;
+    tracing::info!(revision = restored.revision, "restored the backup");
+    Ok(())
+}
+
+/// Calls `record` and adds the other members, if this one has restored. It must precede the publication of the member,
+/// which shows a later start that these steps are done.
+pub async fn complete(config: &Config, handle: &Handle, record: impl AsyncFn() -> Result<(), String>) {
+    let Some(cluster) = config.initial_restore.as_ref().and_then(|_| cluster_of_first(config)) else { return };
+    let is_pending = || {
+        let view = handle.view();
+        // Only an initial member has a name before it has run.
+        let me = view.roster().get(handle.settings().member_id);
+        view.lineage().is_restored() && me.is_some_and(|me| !me.name.is_empty() && !me.has_run())
+    };
+    let attempt = async || {
+        // After a crash, the store can be behind the log.
+        handle.linearizable().await.map_err(|error| error.to_string())?;
+        if is_pending() {
+            record().await?;
+            for urls in cluster.members.values().map(|urls| url::to_strings(urls)) {
+                if !handle.view().roster().members().any(|member| member.is_at(&urls)) {
+                    handle.add_member(urls, NewRole::Learner).await.map_err(|error| error.to_string())?;
+                }
+            }
+        }
+        Ok::<(), String>(())
+    };
+    let mut warnings = Throttle::new(LOG_INTERVAL);
+    while is_pending()
+        && let Err(error) = attempt().await
+    {
+        if warnings.due(&error, Instant::now()).is_some() {
+            tracing::warn!(error, "cannot complete the restore yet");
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
