@@ -111,6 +111,9 @@ pub enum Credentials {
         name: String,
         /// The user's password.
         password: String,
+        /// Replaces `password` at each login, if it returns one. Only for Quorate's own programs.
+        #[doc(hidden)]
+        reload: fn() -> Option<String>,
     },
     /// An externally issued token, sent unchanged.
     Token(String),
@@ -119,7 +122,7 @@ pub enum Credentials {
 impl Credentials {
     /// A name and a password.
     pub fn user(name: impl Into<String>, password: impl Into<String>) -> Self {
-        Credentials::User { name: name.into(), password: password.into() }
+        Credentials::User { name: name.into(), password: password.into(), reload: || None }
     }
 }
 
@@ -184,7 +187,7 @@ mod tests {
 
     #[test]
     fn secrets_are_not_shown() {
-        let user = Credentials::User { name: "root".into(), password: "secret".into() };
+        let user = Credentials::user("root", "secret");
         let token = Credentials::Token("secret".into());
         assert!(!format!("{user:?}{token:?}").contains("secret"));
     }

@@ -48,7 +48,10 @@ impl Client {
         if !held.is_current() {
             *held = match credentials {
                 Credentials::Token(token) => Token::new(Some(token))?,
-                Credentials::User { name, password } => match self.send_login(name, password, pending).await {
+                Credentials::User { name, password, reload } => match self
+                    .send_login(name, reload().as_ref().unwrap_or(password), pending)
+                    .await
+                {
                     Ok(response) => Token::new(Some(&response.token))?,
                     Err(error) if error.has_message("etcdserver: authentication is not enabled") => Token::new(None)?,
                     Err(error) => return Err(error),

@@ -403,5 +403,8 @@ fn credentials(values: &Values<'_>) -> Result<Option<Credentials>> {
     }
     let (user, given) = (values.text(&USER), values.text(&PASSWORD));
     let would_prompt = !user.is_empty() && !user.contains(':') && given.is_empty();
-    password::credentials(&user, if would_prompt { password::from_file()? } else { given }, "Password: ")
+    if would_prompt && let Some(credentials) = password::from_file(&user)? {
+        return Ok(Some(credentials));
+    }
+    password::credentials(&user, given, "Password: ")
 }

@@ -4,6 +4,7 @@
 //! configured to end the line instead.
 
 use std::io::{BufRead, IsTerminal, Read};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use cmdline::fail::{Exit, Failure, Result};
@@ -38,16 +39,25 @@ pub fn credentials(user: &str, password: String, prompt: &str) -> Result<Option<
     Ok(is_complete.then(|| Credentials::user(name, password)))
 }
 
-/// The password in the file that [`FILE_VARIABLE`] names, or else an empty one. As for `--initial-root-password-file`,
-/// a byte order mark and line ends are not part of it.
-pub fn from_file() -> Result<String> {
-    let Some(path) = std::env::var_os(FILE_VARIABLE).filter(|path| !path.is_empty()) else { return Ok(String::new()) };
-    let failure = |reason: String| Failure::arguments(format!("{FILE_VARIABLE}={}: {reason}", path.display()));
-    let content = std::fs::read_to_string(&path).map_err(|error| failure(error.to_string()))?;
-    match content.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
-        password if !password.is_empty() && !password.contains(char::is_control) => Ok(password.to_owned()),
-        _ => Err(failure("the file must have one line, with the password".to_owned())),
+/// The credentials of `user`, if [`FILE_VARIABLE`] is set. Each login reads the file again, so that an archiver outlasts a
+/// change of the password.
+pub fn from_file(user: &str) -> Result<Option<Credentials>> {
+    let mut credentials = read_file()?.inspect(|it| warn_about(it)).map(|password| Credentials::user(user, password));
+    if let Some(Credentials::User { reload, .. }) = &mut credentials {
+        *reload = || file().filter(|path| path.is_file()).and_then(|_| read_file().ok()?);
     }
+    Ok(credentials)
+}
+
+/// It may be a pipe, which can be read only once.
+fn file() -> Option<PathBuf> {
+    std::env::var_os(FILE_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
+fn read_file() -> Result<Option<String>> {
+    let Some(path) = file() else { return Ok(None) };
+    let password = std::fs::read(&path).map_err(|error| error.to_string()).and_then(|it| config::password_in_file(&it));
+    password.map(Some).map_err(|reason| Failure::arguments(format!("{FILE_VARIABLE}={}: {reason}", path.display())))
 }
 
 /// Warns about invisible characters in a password.

@@ -46,7 +46,7 @@ async fn propose(handle: &Handle, mut step: InternalRaftRequest) -> Result<(), E
             user.hashed_password = passwords.hash(&flow, password).await?;
             user.options = Some(UserAddOptions { no_password: false });
         } else if step.auth_user_grant_role.is_some() || step.auth_enable.is_some() {
-            // The operator would be locked out, and whoever has created that user would be let in.
+            // An existing root with another password must not get the role root, because anyone may have created it.
             let hash = handle.with_auth(|auth| auth.user(ROOT).map(|root| root.password.clone()));
             if !passwords.verify(&flow, ROOT, password, hash).await? {
                 return Err(Error::Other(OTHER_PASSWORD.to_owned()));

@@ -1,6 +1,7 @@
 //! Changes of users, and a cluster with TLS.
 
 use super::support::*;
+use crate::inspect::support::enable_auth;
 use client::Tls;
 use testkit::certificates::Certificates;
 use testkit::{Cluster, Member, Ports, new_directory, our_program};
@@ -81,4 +82,23 @@ async fn a_write_never_returns_with_a_user_that_was_deleted_before_it_without_a_
         report["warnings"].to_string().contains("users and roles"),
         "{report}"
     );
+}
+
+#[tokio::test]
+async fn the_archiver_follows_a_change_of_its_password_file() {
+    let (cluster, mut archive) = (Cluster::start("archive-password", 1, &["--bcrypt-cost=4"]).await, Archive::new());
+    let (member, file) = (&cluster.members[0], archive.directory.join("password"));
+    enable_auth(member).await;
+    std::fs::write(&file, "r").unwrap();
+    archive.environment.push(("ETCDCTL_PASSWORD_FILE".into(), file.display().to_string()));
+    let archiver = archive.start(&member.endpoint(), &format!("{FAST} --user root")).await;
+    let etcdctl = format!("etcdctl --endpoints {} --user root", member.endpoint());
+
+    let change = format!("echo new | {etcdctl} user passwd root --interactive=false");
+    archive.shell(&change).await.expect(0, &[]);
+    archiver.process.logged("authentication failed").await;
+    std::fs::write(&file, "new").unwrap();
+    archive.shell(&format!("{etcdctl} put key value")).await.expect(0, &[]);
+    archiver.reaches("snapshots_total", 2.0).await;
+    archiver.stored(2).await;
 }
