@@ -68,6 +68,11 @@ impl Client {
         self.page("/metrics").await
     }
 
+    /// Fetches `/members` from an endpoint that is a peer URL.
+    pub async fn members_page(&self) -> Result<String> {
+        Ok(self.page("/members").await?.text)
+    }
+
     /// Fetches `/version` in the same way: JSON with the versions of the server and of the cluster.
     pub async fn version_page(&self) -> Result<String> {
         Ok(self.page("/version").await?.text)

@@ -224,3 +224,15 @@ async fn a_learner_without_entries_finds_its_new_id_when_the_cluster_returns() {
     start(&mut cluster, 0..2);
     await_size(&cluster, 3).await;
 }
+
+#[tokio::test]
+async fn a_first_deployment_must_match_a_cluster_that_runs() {
+    let mut cluster = Cluster::plan("resize-takeover", 3, &FLAGS);
+    start(&mut cluster, 0..2);
+    await_size(&cluster, 2).await;
+    let previous = format!("--previous={}", cluster.directory.join("missing").display());
+    resize(&cluster, &[&list(&cluster, 2), &previous]).await.unwrap();
+    for other in [list(&cluster, 1), list(&cluster, 3), list(&cluster, 2).replace("http:", "https:")] {
+        assert!(resize(&cluster, &[&other, &previous]).await.unwrap_err().contains("already runs"));
+    }
+}

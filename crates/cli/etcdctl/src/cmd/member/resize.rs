@@ -6,6 +6,7 @@
 mod plan;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use clap::ArgMatches;
 use cmdline::cancellation::{Cancellation, Cancelled};
@@ -16,7 +17,8 @@ use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
 use futures_util::future::join_all;
 use proto::etcdserverpb::{Member, MemberListRequest};
-use quorate_client::{Client, ErrorKind};
+use quorate_client::{Client, Config, ErrorKind};
+use serde_json::Value;
 
 use self::plan::{List, Step};
 use super::replace::liveness::{Liveness, probe};
@@ -28,6 +30,7 @@ use crate::global::Session;
 
 const PREVIOUS: Flag = Flag::text("previous", "", "file with the list that was deployed last; see above");
 const TIMEOUT: Flag = Flag::new("timeout", Kind::Duration, "0s", "how long to wait (if 0, until interrupted)");
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -38,9 +41,9 @@ The list has the form of --initial-cluster. New members are added as learners; s
 with --initial-cluster-state=existing. All members need --auto-rejoin and --auto-promote-learners. A voter is removed
 only if all that remain are running. The command can be interrupted and repeated.
 
---previous is for tools that run the command before each deployment. Only members in that file are removed, and nothing
-is done if it does not exist. A deployment may be the repair of a cluster, so one that does not answer causes only a
-warning, unless the new list drops a member.
+--previous is for tools that run the command before each deployment. Only members in that file are removed. If it does
+not exist, nothing is changed, and a cluster that runs without TLS must match the list. A deployment may be the repair
+of a cluster, so one that does not answer causes only a warning, unless the new list drops a member.
 ",
     ..CommandSpec::new("resize <name=peerURL,...> [options]", "Adds or removes members to match a list")
         .flags(&[PREVIOUS, TIMEOUT])
@@ -58,6 +61,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
     let previous = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            check_takeover(&wanted).await?;
             return out::line(&format!("{path} does not exist, so the members stay as they are."));
         }
         text => text.map_err(|error| error.to_string()).and_then(|text| List::parse(&text)),
@@ -78,6 +82,28 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
         Err(failure) => Err(failure.because(&format!("cannot change the members from the previous list in {path}"))),
         Ok(client) => resize(matches, client, &wanted, Some(&previous)).await,
+    }
+}
+
+/// Refuses a first deployment over a running cluster with other members. It asks the peer ports without TLS, because the
+/// credentials may not exist yet. Usually nothing runs there.
+async fn check_takeover(wanted: &List) -> Result<()> {
+    let fetch = async |url: &String| {
+        let client = Client::new(Config::to([url.replacen("https:", "http:", 1)])).ok()?;
+        let page = client.with_timeout(Some(TAKEOVER_TIMEOUT)).members_page().await.ok()?;
+        let members: Vec<Value> = serde_json::from_str(&page).ok()?;
+        let urls = members.iter().filter_map(|member| member["peerURLs"].as_array()).flatten();
+        Some(urls.filter_map(|url| Some(url.as_str()?.to_owned())).collect::<BTreeSet<_>>())
+    };
+    let urls = wanted.urls();
+    let lists: Vec<_> = join_all(urls.iter().map(fetch)).await.into_iter().flatten().collect();
+    // A member that lags may have an older list.
+    match lists.first().filter(|_| !lists.contains(&urls)) {
+        None => Ok(()),
+        Some(running) => Err(Failure::arguments(format!(
+            "a cluster already runs with the peer URLs {running:?}. Take it over with the same size and without TLS, and \
+             change the size afterwards"
+        ))),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Compares the members with the list that an operator wants. Members are known by their peer URLs, because one that has
 //! not started has no name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::etcdserverpb::Member;
 use syntax::Url;
@@ -25,6 +25,11 @@ impl List {
             list.entry(name.to_owned()).or_default().push(url);
         }
         Ok(List(list))
+    }
+
+    /// The peer URLs of all members.
+    pub fn urls(&self) -> BTreeSet<String> {
+        self.0.values().flatten().cloned().collect()
     }
 
     /// Whether this list has all members of the other.
