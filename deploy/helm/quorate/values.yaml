@@ -34,6 +34,7 @@ auth:
 
 backup:
   # Where the members keep a continuous backup: s3://, gs:// or az://, or a shared directory from extraVolumes.
+  # Each cluster needs its own. A new one begins only if the location can be read, and is unused.
   location: ""
   # A Secret with the variables for that store, such as AWS_ACCESS_KEY_ID.
   existingSecret: ""
@@ -41,17 +42,30 @@ backup:
   # A public key of age. Without it, the archive is not encrypted.
   recipient: ""
 
+# Begins a new cluster with the data of an archive, once. It has no effect on a cluster that has data.
+restore:
+  # It is only read, with the variables of backup.existingSecret. Also set backup.location, to a new place.
+  location: ""
+  # Such as "2026-12-28T14:05:00Z". By default, the newest state.
+  time: ""
+  # Chooses a history, if the archive has several.
+  timeline: ""
+  # For an encrypted archive, a Secret with the secret age key under the name "identity". Delete it afterwards.
+  identitySecret: ""
+
 # Kubernetes does not let these change after the installation.
 persistence:
   # The default quota of 2 GiB needs 6 GB.
   size: 8Gi
   storageClass: ""
 
-# There are no limits: throttling delays heartbeats, and memory depends on the load. A flood can take up to 4 GiB.
+# A member sizes its buffers from the memory limit: see docs/reference/memory.md. A CPU limit would delay heartbeats.
 resources:
   requests:
     cpu: 250m
-    memory: 512Mi
+    memory: 1Gi
+  limits:
+    memory: 1Gi
 
 # How much history the members keep, in hours, minutes or seconds.
 autoCompactionRetention: 1h

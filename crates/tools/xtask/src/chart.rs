@@ -8,8 +8,11 @@ use std::process::Command;
 const CHART: &str = "deploy/helm/quorate";
 /// Together with the defaults, these values reach each template.
 const ALL_FEATURES: &str = "--set=tls.enabled=true,auth.rbac.existingSecret=root,backup.location=s3://bucket,\
+    restore.location=s3://old,restore.time=2026-12-28T14:05:00Z,restore.identitySecret=key,\
     metrics.podMonitor.enabled=true,networkPolicy.allowExternal=false,podAntiAffinityPreset=soft";
-const PLAIN: &str = "--set=plainManifest=true,networkPolicy.enabled=false";
+/// The manifest is applied again to running members, which a new memory limit could kill.
+const PLAIN: &str =
+    "--set=plainManifest=true,networkPolicy.enabled=false,resources.limits=null,resources.requests.memory=512Mi";
 const PLAIN_HEADER: &str = "\
 # A cluster of three members, in any namespace. `cargo x chart` renders this file from deploy/helm/quorate.
 #

@@ -8,6 +8,19 @@ spec:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   podMetricsEndpoints:
     - port: metrics
+{{- if .Values.backup.location }}
+---
+# Only the member that runs the archiver answers.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- include "quorate.metadata" (list . "-archive") | nindent 2 }}
+    {{- with .Values.metrics.podMonitor.additionalLabels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  podMetricsEndpoints:
+    - port: archiver
+{{- end }}
 ---
 # The rules see only the job of this release, so that two releases do not raise each alert twice.
 apiVersion: monitoring.coreos.com/v1

@@ -18,6 +18,6 @@ spec:
             matchLabels:
               {{ include "quorate.fullname" . }}-client: "true"
       {{- end }}
-    # This port has only metrics and probes.
-    - ports: [{ port: 2381 }]
+    # These ports have only metrics and probes.
+    - ports: [{ port: 2381 }, { port: 2382 }]
 {{- end }}

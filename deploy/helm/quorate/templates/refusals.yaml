@@ -8,6 +8,19 @@
 {{- if and (hasPrefix "/" (.Values.backup.location | default "")) (not .Values.extraVolumeMounts) }}
 {{- fail "a directory as backup.location needs a shared volume in extraVolumes and extraVolumeMounts" }}
 {{- end }}
+{{- $restore := .Values.restore | default dict }}
+{{- with $restore.location }}
+{{- if or (not $.Values.backup.location) (eq (clean .) (clean $.Values.backup.location)) }}
+{{- fail "restore.location needs a new backup.location, whose content keeps a loss of all volumes from repeating the restore" }}
+{{- end }}
+{{- if $.Values.plainManifest }}
+{{- fail "plainManifest has no learners, which restore.location needs" }}
+{{- end }}
+{{- else }}
+{{- if values $restore | compact }}
+{{- fail "the other values of restore need restore.location" }}
+{{- end }}
+{{- end }}
 {{- range .Values.extraEnvVars }}
 {{- if regexMatch "^ETCD_(NAME|DATA_DIR|.*_URLS|INITIAL_CLUSTER|AUTO_COMPACTION_RETENTION|AUTO_REJOIN|.*_LEARNERS|REMOVAL_DELAY|STRICT_FIRST_START)$" .name }}
 {{- fail (printf "remove %s from extraEnvVars, because the chart sets it" .name) }}
@@ -17,7 +30,7 @@
 {{- fail (printf "podLabels must not set %s, which selects the members" $label) }}
 {{- end }}
 
-{{- /* The hook has no previous list to compare when a release takes over an existing StatefulSet. */}}
+{{- /* When a release takes over a StatefulSet, the hook can only ask members that run. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
 {{- $command := (first .spec.template.spec.containers).command | default list }}
 {{- if not (has "--data-dir=/var/lib/etcd/data" $command) }}
@@ -25,6 +38,10 @@
 {{- end }}
 {{- if ne $.Values.tls.enabled (has "--listen-peer-urls=https://0.0.0.0:2380" $command) }}
 {{- fail "tls.enabled cannot change, because the members would lose each other; keep it, or copy the data to a new release" }}
+{{- end }}
+{{- $oldLimit := (((first .spec.template.spec.containers).resources).limits).memory }}
+{{- if and (not $oldLimit) (eq (toString (($.Values.resources).limits).memory) "1Gi") }}
+{{- fail "the members have no memory limit, and may need more than the default of 1Gi; set resources.limits.memory, to 1024Mi if that is enough, or set resources.limits=null" }}
 {{- end }}
 {{- if and $.Release.IsInstall (ne (int .spec.replicas) (int $.Values.replicaCount)) }}
 {{- fail (printf "take the StatefulSet over with replicaCount=%d, and change the size afterwards" (int .spec.replicas)) }}

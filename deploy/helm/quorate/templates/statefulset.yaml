@@ -1,6 +1,8 @@
 {{- $name := include "quorate.fullname" . }}
 {{- $scheme := include "quorate.scheme" . }}
 {{- $certificates := ternary (list "server" "peer" "client") list .Values.tls.enabled }}
+{{- $restore := .Values.restore | default dict }}
+{{- $scrapesArchiver := and .Values.backup.location .Values.metrics.podMonitor.enabled }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "quorate.metadata" (list . "") | nindent 2 }}
@@ -79,6 +81,16 @@ spec:
             {{- with .Values.backup.location }}
             - {{ printf "--archive-location=%s" . | quote }}
             - --archive-args=--temp-dir=/tmp,--retain={{ $.Values.backup.retain }}{{ with $.Values.backup.recipient }},--recipient={{ . }}{{ end }}
+              {{- if $scrapesArchiver }},--listen-metrics=0.0.0.0:2382{{ end }}
+            - --archive-exclusive
+            {{- end }}
+            {{- range $flag, $value := dict "from" $restore.location "time" $restore.time "timeline" $restore.timeline }}
+            {{- with $value }}
+            - {{ printf "--initial-restore-%s=%s" $flag . | quote }}
+            {{- end }}
+            {{- end }}
+            {{- if $restore.identitySecret }}
+            - --initial-restore-identity-file=/etc/etcd/identity/identity
             {{- end }}
           # Further ETCD_ options. Changing them, unlike changing this template, restarts no running member.
           envFrom:
@@ -119,6 +131,9 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
+            {{- if $scrapesArchiver }}
+            - { name: archiver, containerPort: 2382 }
+            {{- end }}
           # Only readiness depends on a quorum. Restarting a member does not bring a quorum back.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
@@ -148,6 +163,9 @@ spec:
             {{- if .Values.backup.location }}
             - { name: temp, mountPath: /tmp }
             {{- end }}
+            {{- if $restore.identitySecret }}
+            - { name: identity, mountPath: /etc/etcd/identity }
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       {{- if or $certificates .Values.auth.rbac.existingSecret .Values.backup.location .Values.extraVolumes }}
       volumes:
@@ -161,6 +179,10 @@ spec:
         {{- end }}
         {{- if .Values.backup.location }}
         - { name: temp, emptyDir: {} }
+        {{- end }}
+        {{- with $restore.identitySecret }}
+        - name: identity
+          secret: { secretName: {{ quote . }}, optional: true }
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- end }}

@@ -1,18 +1,38 @@
 //! The packaged Helm chart, as the release `etcd`. This file has the steps that the tests share.
 
 mod plain;
+mod restore;
 mod secure;
 
 use super::cluster::{Cluster, await_that, container_status};
 use super::json::{items, parse, text};
 use crate::release;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Runs `helm install` or `helm upgrade`, and returns whether it has succeeded.
 fn deploy(cluster: &Cluster, verb: &str, flags: &[&str]) -> bool {
     let chart = release::chart();
     cluster.helm(&[&[verb, "etcd", chart.to_str().unwrap()][..], flags].concat())
+}
+
+/// Installs with these values, and with a directory `/backup` that all namespaces share.
+fn install_with_volume(cluster: &Cluster, mut values: Value) {
+    cluster.apply(&json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": "backup"},
+        "spec": {"volumeName": "backup", "accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}},
+    }));
+    values["extraVolumes"] = json!([{"name": "backup", "persistentVolumeClaim": {"claimName": "backup"}}]);
+    values["extraVolumeMounts"] = json!([{"name": "backup", "mountPath": "/backup"}]);
+    let file = cluster.image.path("values.json");
+    std::fs::write(&file, values.to_string()).unwrap();
+    assert!(deploy(cluster, "install", &["--values", file.to_str().unwrap()]));
+}
+
+fn apply_secret(cluster: &Cluster, name: &str, data: &Value) {
+    cluster.apply(&json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data}));
 }
 
 /// Changes one value, and keeps the others.
@@ -51,6 +71,16 @@ fn await_members(cluster: &Cluster, size: usize) -> Vec<u64> {
     ids.into_values().collect()
 }
 
+/// Like [`await_members`], and checks that each member has this value of the key `name`.
+#[track_caller]
+fn await_name(cluster: &Cluster, size: usize, value: &str) -> Vec<u64> {
+    let ids = await_members(cluster, size);
+    for pod in cluster.pods("etcd") {
+        assert_eq!(exec_in(cluster, &pod, "etcdctl get name --command-timeout=30s"), format!("name\n{value}\n"));
+    }
+    ids
+}
+
 /// The ids of the members' containers. A restart changes one.
 fn containers(cluster: &Cluster) -> Vec<String> {
     cluster.pods("etcd").iter().map(|pod| text(&container_status(pod)["containerID"]).to_owned()).collect()
@@ -59,7 +89,7 @@ fn containers(cluster: &Cluster) -> Vec<String> {
 /// Deletes the first of three pods with its volume, and checks that only its member is replaced.
 fn lose_volume(cluster: &Cluster) {
     let (ids, pod) = (await_members(cluster, 3), cluster.pods("etcd").remove(0));
-    cluster.control_plane.kubectl(&["delete", "--wait=false", "persistentvolumeclaim/data-etcd-0", "pod/etcd-0"]);
+    cluster.delete(&["persistentvolumeclaim/data-etcd-0", "pod/etcd-0"]);
     await_that("the pod without a volume is ready", || {
         let pods = cluster.pods("etcd");
         let is_new = pods.len() == 3 && pods[0]["metadata"]["uid"] != pod["metadata"]["uid"];

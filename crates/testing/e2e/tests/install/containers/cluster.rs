@@ -36,7 +36,9 @@ pub struct Cluster<'a> {
     pub control_plane: &'a Node<'a>,
     /// The bridge of the pods. It has no route to the control plane.
     pub network: &'a Host,
-    api: Api<'a>,
+    /// The namespace in which the methods act.
+    namespace: &'a str,
+    api: &'a Api<'a>,
 }
 
 /// Runs a test in a new cluster, in which [`NAMESPACE`] exists.
@@ -46,18 +48,30 @@ pub fn with_cluster(test: impl FnOnce(&Cluster)) {
     let _etcd = node.start_etcd();
     let _api_server = node.start_api_server();
     let _controllers = node.start_controller_manager(CONTROLLERS);
-    node.create_namespace();
+    node.create_namespace(NAMESPACE);
     let api = Api::start(&node, &image.path("proxy.log"));
-    let cluster = Cluster { image: &image, control_plane: &node, network: &network, api };
+    let cluster = Cluster { image: &image, control_plane: &node, network: &network, namespace: NAMESPACE, api: &api };
     let mut reconciler = Reconciler::new(&cluster);
     repeat_during(INTERVAL, || reconciler.reconcile(), || test(&cluster));
 }
 
 impl Cluster<'_> {
-    /// Runs Helm in [`NAMESPACE`], and returns whether it has succeeded. Its output is printed.
+    /// Creates a namespace, and returns this cluster for acting in it.
+    pub fn with_namespace(&self, namespace: &'static str) -> Self {
+        self.control_plane.create_namespace(namespace);
+        Cluster { namespace, ..*self }
+    }
+
+    /// Deletes objects, without waiting until they are gone.
+    pub fn delete(&self, objects: &[&str]) {
+        let mut kubectl = self.control_plane.kubectl_command();
+        succeed(kubectl.args(["delete", "--wait=false", "--namespace", self.namespace]).args(objects), b"");
+    }
+
+    /// Runs Helm, and returns whether it has succeeded. Its output is printed.
     pub fn helm(&self, arguments: &[&str]) -> bool {
         let (mut helm, output) = (self.control_plane.client("helm"), self.image.path(&unique_name()));
-        helm.args(["--namespace", NAMESPACE]).args(arguments);
+        helm.args(["--namespace", self.namespace]).args(arguments);
         let status = Process::spawn_logged(&mut helm, &output).unwrap().wait_for(STEP_TIMEOUT);
         eprintln!("--- helm {}\n{}", arguments.join(" "), log::read(&output));
         status.expect("Helm exits in time").success()
@@ -66,13 +80,13 @@ impl Cluster<'_> {
     /// Creates or changes an object.
     pub fn apply(&self, object: &Value) {
         let mut kubectl = self.control_plane.kubectl_command();
-        succeed(kubectl.args(["apply", "--namespace", NAMESPACE, "--filename=-"]), object.to_string().as_bytes());
+        succeed(kubectl.args(["apply", "--namespace", self.namespace, "--filename=-"]), object.to_string().as_bytes());
     }
 
     /// The pods whose label `app.kubernetes.io/name` has this value, in the order of their names.
     pub fn pods(&self, application: &str) -> Vec<Value> {
         let resource = format!("pods?labelSelector=app.kubernetes.io/name={application}");
-        let [pods] = self.api.list([("api/v1", resource.as_str())]);
+        let [pods] = self.api.list([(&format!("api/v1/namespaces/{}", self.namespace), resource.as_str())]);
         pods
     }
 
@@ -80,7 +94,7 @@ impl Cluster<'_> {
     #[track_caller]
     pub fn await_rollout(&self, size: usize) {
         await_that(&format!("{size} pods are ready and up to date"), || {
-            let [sets] = self.api.list([("apis/apps/v1", "statefulsets")]);
+            let [sets] = self.api.list([(&format!("apis/apps/v1/namespaces/{}", self.namespace), "statefulsets")]);
             let status = &sets[0]["status"];
             status["observedGeneration"] == sets[0]["metadata"]["generation"]
                 && ["replicas", "readyReplicas", "updatedReplicas"].iter().all(|&count| status[count] == size)

@@ -101,18 +101,18 @@ impl<'a> Node<'a> {
         Daemon::start(manager.arg("--kubeconfig").arg(self.kubeconfig()), &self.path("controllers.log"))
     }
 
-    /// Creates [`NAMESPACE`] with the restricted Pod Security level.
-    pub fn create_namespace(&self) {
-        self.kubectl(&["create", "namespace", NAMESPACE]);
+    /// Creates a namespace with the restricted Pod Security level.
+    pub fn create_namespace(&self, name: &str) {
+        self.kubectl(&["create", "namespace", name]);
         // `enforce` checks pods, and `warn` also checks their templates.
         for mode in ["enforce", "warn"] {
-            self.kubectl(&["label", "namespace", NAMESPACE, &format!("pod-security.kubernetes.io/{mode}=restricted")]);
+            self.kubectl(&["label", "namespace", name, &format!("pod-security.kubernetes.io/{mode}=restricted")]);
         }
     }
 
     /// Creates [`NAMESPACE`], and applies `statefulset.yaml` in it.
     pub fn apply_statefulset(&self) {
-        self.create_namespace();
+        self.create_namespace(NAMESPACE);
         self.apply("statefulset.yaml");
     }
 

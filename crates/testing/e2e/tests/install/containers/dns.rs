@@ -1,6 +1,5 @@
 //! A cluster's DNS server. It never forwards a query.
 
-use super::control_plane::NAMESPACE;
 use crate::network::Host;
 use crate::tools::Daemon;
 use rustix::process::Signal;
@@ -67,13 +66,13 @@ impl Dns {
 }
 
 /// Qualifies `SERVICE` or `POD.SERVICE`.
-pub fn full_name(name: &str) -> String {
-    format!("{name}.{NAMESPACE}.svc.{DOMAIN}")
+pub fn full_name(name: &str, namespace: &str) -> String {
+    format!("{name}.{namespace}.svc.{DOMAIN}")
 }
 
 /// Writes the resolv.conf of a pod to `file`, and returns its mount.
-pub fn resolv_conf(server: &Host, file: PathBuf) -> (PathBuf, String) {
-    let search = format!("{NAMESPACE}.svc.{DOMAIN} svc.{DOMAIN} {DOMAIN}");
+pub fn resolv_conf(server: &Host, namespace: &str, file: PathBuf) -> (PathBuf, String) {
+    let search = format!("{namespace}.svc.{DOMAIN} svc.{DOMAIN} {DOMAIN}");
     fs::write(&file, format!("search {search}\nnameserver {}\noptions ndots:5\n", server.address)).unwrap();
     fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
     (file, "/etc/resolv.conf".to_owned())

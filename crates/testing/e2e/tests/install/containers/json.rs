@@ -31,3 +31,7 @@ pub fn selects(service: &Value, pod: &Value) -> bool {
     let selector = service["spec"]["selector"].as_object().unwrap();
     selector.iter().all(|(label, value)| pod["metadata"]["labels"][label] == *value)
 }
+
+pub fn namespace(object: &Value) -> &str {
+    text(&object["metadata"]["namespace"])
+}

@@ -1,5 +1,6 @@
 //! A running pod, with its network namespace and its volumes.
 
+use super::control_plane::NAMESPACE;
 use super::dns::{full_name, resolv_conf};
 use super::json::text;
 use super::kubelet;
@@ -24,7 +25,7 @@ impl<'a> Pod<'a> {
     pub fn start(image: &'a Image, definition: &'a Value, node: &Host, number: u8) -> Pod<'a> {
         let host = node.attach(number);
         let mut options = kubelet::options(definition, |volume| provision(&directory(image, volume), definition));
-        options.mounts.push(resolv_conf(node, image.path(&format!("resolv-{number}.conf"))));
+        options.mounts.push(resolv_conf(node, NAMESPACE, image.path(&format!("resolv-{number}.conf"))));
         let container = image.start(&options, &host);
         if kubelet::container(definition)["startupProbe"].is_object() {
             poll(|| kubelet::probe(definition, "startupProbe", node, &host), |status| *status == 200);
@@ -38,7 +39,7 @@ impl<'a> Pod<'a> {
     }
 
     pub fn full_name(&self) -> String {
-        full_name(&self.short_name())
+        full_name(&self.short_name(), NAMESPACE)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The default values, beginning with the members of `deploy/kubernetes/statefulset.yaml`.
 
-use super::{await_members, containers, deploy, exec, exec_in, lose_volume, upgrade};
+use super::{await_name, containers, deploy, exec, lose_volume, upgrade};
 use crate::containers::cluster::{Cluster, await_that, container_status, with_cluster};
 
 #[test]
@@ -13,7 +13,9 @@ fn a_release_takes_over_the_manifest_and_only_helm_changes_its_members() {
         let ids = await_name(cluster, 3, "joe");
 
         // With `--force-conflicts` instead, kubectl would still own the size and the image, and upgrades would fail.
-        assert!(deploy(cluster, "install", &["--take-ownership", "--server-side=false"]));
+        let flags = ["--take-ownership", "--server-side=false", "--set=resources.limits=null"];
+        assert!(!deploy(cluster, "install", &flags[..2]), "the default memory limit is imposed");
+        assert!(deploy(cluster, "install", &flags));
         assert_eq!(await_name(cluster, 3, "joe"), ids);
 
         let before = containers(cluster);
@@ -60,16 +62,6 @@ fn a_release_takes_over_the_manifest_and_only_helm_changes_its_members() {
     });
 }
 
-/// Like [`await_members`], and checks that each member has this value of the key `name`.
-#[track_caller]
-fn await_name(cluster: &Cluster, size: usize, value: &str) -> Vec<u64> {
-    let ids = await_members(cluster, size);
-    for pod in cluster.pods("etcd") {
-        assert_eq!(exec_in(cluster, &pod, "etcdctl get name --command-timeout=30s"), format!("name\n{value}\n"));
-    }
-    ids
-}
-
 #[track_caller]
 fn scale(cluster: &Cluster, size: usize) {
     cluster.control_plane.kubectl(&["scale", "statefulset/etcd", &format!("--replicas={size}")]);
@@ -81,7 +73,7 @@ fn scale(cluster: &Cluster, size: usize) {
 fn assert_refused(cluster: &Cluster, verb: &str, setting: &str, reason: &str) {
     let deployed = || cluster.control_plane.get("statefulsets")["items"][0]["spec"].clone();
     let before = deployed();
-    assert!(!deploy(cluster, verb, &["--set", setting]), "{setting} is accepted");
+    assert!(!deploy(cluster, verb, &["--set=resources.limits=null", "--set", setting]), "{setting} is accepted");
     assert_eq!(deployed(), before);
     let hooks: String = cluster.pods("etcdctl").iter().map(|pod| container_status(pod)["state"].to_string()).collect();
     assert!(hooks.contains(reason), "{hooks}");

@@ -1,6 +1,6 @@
 //! A release with mutual TLS, authentication, an arbitrary user id and a backup.
 
-use super::{await_members, containers, deploy, exec, exec_in, lose_volume, upgrade};
+use super::{apply_secret, await_members, containers, exec, exec_in, install_with_volume, lose_volume, upgrade};
 use crate::containers::cluster::{Cluster, await_that, repeat_during, with_cluster};
 use crate::containers::control_plane::NAMESPACE;
 use crate::containers::dns::resolv_conf;
@@ -83,12 +83,6 @@ fn no_write_fails_while_a_release_is_resized_upgraded_and_repaired() {
 
 fn install(cluster: &Cluster) {
     apply_secret(cluster, "root", &json!({"etcd-root-password": PASSWORD}));
-    cluster.apply(&json!({
-        "apiVersion": "v1",
-        "kind": "PersistentVolumeClaim",
-        "metadata": {"name": "backup"},
-        "spec": {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}},
-    }));
     let values = json!({
         "replicaCount": 1,
         "tls": {"enabled": true, "existingSecrets": {"server": "server", "peer": "peer", "client": "client"}},
@@ -96,16 +90,8 @@ fn install(cluster: &Cluster) {
         // OpenShift assigns such ids.
         "podSecurityContext": {"runAsUser": 1_000_680_000, "runAsGroup": 0, "fsGroup": 1_000_680_000},
         "backup": {"location": LOCATION},
-        "extraVolumes": [{"name": "backup", "persistentVolumeClaim": {"claimName": "backup"}}],
-        "extraVolumeMounts": [{"name": "backup", "mountPath": "/backup"}],
     });
-    let file = cluster.image.path("values.json");
-    fs::write(&file, values.to_string()).unwrap();
-    assert!(deploy(cluster, "install", &["--values", file.to_str().unwrap()]));
-}
-
-fn apply_secret(cluster: &Cluster, name: &str, data: &Value) {
-    cluster.apply(&json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data}));
+    install_with_volume(cluster, values);
 }
 
 /// Writes the Secrets `server`, `peer` and `client`. The common name of each certificate is `GENERATION-SECRET`.
@@ -127,7 +113,7 @@ fn client(cluster: &Cluster) -> Options {
         "etcdctl --endpoints=https://etcd.{NAMESPACE}.svc:2379 --dial-timeout=20s --command-timeout=20s \
          --cacert=/pki/ca.pem --cert=/pki/first-client.pem --key=/pki/first-client-key.pem"
     );
-    let resolver = resolv_conf(cluster.network, cluster.image.path("resolv-client"));
+    let resolver = resolv_conf(cluster.network, NAMESPACE, cluster.image.path("resolv-client"));
     Options {
         command: command.split(' ').map(str::to_owned).collect(),
         user: Some((0, 0)),

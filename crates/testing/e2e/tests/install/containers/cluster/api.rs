@@ -1,7 +1,7 @@
 //! Calls the API server with curl through one `kubectl proxy`, because each start of kubectl is expensive.
 
-use crate::containers::control_plane::{NAMESPACE, Node};
-use crate::containers::json::text;
+use crate::containers::control_plane::Node;
+use crate::containers::json::{namespace, text};
 use crate::network::Host;
 use crate::tools::Daemon;
 use serde_json::{Deserializer, Value};
@@ -24,9 +24,9 @@ impl<'a> Api<'a> {
         Api { host: &node.host, _proxy: proxy }
     }
 
-    /// Lists resources in this order. Each is given as the path of its group, and its name with an optional query.
+    /// Lists resources in this order. Each is given as the path of its group or namespace, and its name with an optional query.
     pub fn list<const N: usize>(&self, resources: [(&str, &str); N]) -> [Vec<Value>; N] {
-        let urls = resources.map(|(group, resource)| format!("{PROXY}/{group}/namespaces/{NAMESPACE}/{resource}"));
+        let urls = resources.map(|(group, resource)| format!("{PROXY}/{group}/{resource}"));
         let output = succeed(self.host.curl().args(urls), b"");
         let mut lists = Deserializer::from_str(&output).into_iter::<Value>();
         std::array::from_fn(|_| match lists.next().unwrap().unwrap()["items"].take() {
@@ -41,7 +41,11 @@ impl<'a> Api<'a> {
         let mut curl = self.host.curl();
         curl.args(["--request", method, "--header", &format!("Content-Type: application/{format}")]);
         curl.args(["--data-binary", "@-", "--write-out", "%{http_code}"]);
-        curl.arg(format!("{PROXY}/api/v1/namespaces/{NAMESPACE}/pods/{}{suffix}", text(&pod["metadata"]["name"])));
+        curl.arg(format!(
+            "{PROXY}/api/v1/namespaces/{}/pods/{}{suffix}",
+            namespace(pod),
+            text(&pod["metadata"]["name"])
+        ));
         let output = succeed(&mut curl, body.to_string().as_bytes());
         assert!(["200", "201", "404", "409"].iter().any(|&status| output.ends_with(status)), "{curl:?}: {output}");
     }

@@ -4,7 +4,7 @@ use super::Cluster;
 use super::sources::Sources;
 use super::worker::Worker;
 use crate::containers::dns::{Dns, Records, full_name};
-use crate::containers::json::{selects, text};
+use crate::containers::json::{namespace, selects, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -27,14 +27,20 @@ impl<'a> Reconciler<'a> {
     pub fn reconcile(&mut self) {
         let api = &self.cluster.api;
         // Pods come first, so that no pod starts with a configuration that is older than the pod.
-        let resources =
-            ["pods", "services", "configmaps", "secrets?labelSelector=owner!=helm", "persistentvolumeclaims"];
+        let resources = [
+            "pods",
+            "services?labelSelector=component!=apiserver",
+            "configmaps",
+            "secrets?labelSelector=owner!=helm",
+            "persistentvolumeclaims",
+        ];
         let [pods, services, config_maps, secrets, claims] = api.list(resources.map(|name| ("api/v1", name)));
-        let sources = Sources { config_maps, secrets, claims };
         self.workers.retain(|known, _| pods.iter().any(|pod| uid(pod) == known));
 
         let mut statuses = Vec::new();
         for pod in &pods {
+            let own = |all: &[Value]| all.iter().filter(|it| namespace(it) == namespace(pod)).cloned().collect();
+            let sources = Sources { config_maps: own(&config_maps), secrets: own(&secrets), claims: own(&claims) };
             if is_deleted(pod) {
                 // The StatefulSet creates the successor only when the object is gone.
                 if self.workers.get_mut(uid(pod)).is_none_or(|worker| worker.stop(pod)) {
@@ -62,8 +68,9 @@ impl<'a> Reconciler<'a> {
     /// There are no virtual addresses, so the name of a Service has those of its pods.
     fn records(&self, service: &Value, pods: &[Value]) -> Records {
         let name = text(&service["metadata"]["name"]);
+        let full_name = |name: &str| full_name(name, namespace(service));
         let mut records = Records::new();
-        for pod in pods.iter().filter(|pod| selects(service, pod)) {
+        for pod in pods.iter().filter(|pod| namespace(pod) == namespace(service) && selects(service, pod)) {
             let Some(worker) = self.workers.get(uid(pod)) else { continue };
             if service["spec"]["publishNotReadyAddresses"] == true || (worker.is_ready() && !is_deleted(pod)) {
                 records.insert((full_name(name), worker.host.address));

@@ -52,7 +52,9 @@ impl Sources {
     pub fn update_volume(&self, image: &Image, pod: &Value, volume: &Value) -> PathBuf {
         if let Some(reference) = volume.get("persistentVolumeClaim") {
             let claim = find(&self.claims, &reference["claimName"]).expect("a claim outlives its pods");
-            return provision(&image.path(text(&claim["metadata"]["uid"])), pod);
+            // Claims that name the same volume stand for mounts of one network file system.
+            let name = claim["spec"].get("volumeName").unwrap_or(&claim["metadata"]["uid"]);
+            return provision(&image.path(text(name)), pod);
         }
         let directory = image.path(&format!("{}-{}", text(&pod["metadata"]["uid"]), text(&volume["name"])));
         if volume["emptyDir"].is_object() {

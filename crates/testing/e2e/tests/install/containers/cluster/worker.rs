@@ -4,7 +4,7 @@ use super::Cluster;
 use super::readiness::Readiness;
 use super::sources::Sources;
 use crate::containers::dns::resolv_conf;
-use crate::containers::json::{items, text};
+use crate::containers::json::{items, namespace, text};
 use crate::containers::kubelet;
 use crate::containers::runtime::Container;
 use crate::network::Host;
@@ -81,7 +81,11 @@ impl<'a> Worker<'a> {
         // Like a kubelet, this waits for a ConfigMap or a Secret that a variable needs.
         let Some(pod) = sources.resolve_environment(pod) else { return };
         let mut options = kubelet::options(&pod, |volume| sources.update_volume(image, &pod, volume));
-        options.mounts.push(resolv_conf(self.cluster.network, image.path(&format!("resolv-{}", self.host.address))));
+        options.mounts.push(resolv_conf(
+            self.cluster.network,
+            namespace(&pod),
+            image.path(&format!("resolv-{}", self.host.address)),
+        ));
         self.running = Some((image.launch(&options, &self.host), Readiness::default()));
         self.starts.push(Instant::now());
         self.state = json!({"running": {}});
