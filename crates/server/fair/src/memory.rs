@@ -1,4 +1,4 @@
-//! The table that divides the memory of the process (`docs/decisions/033-memory.md`).
+//! The table that divides the memory of the process (`docs/decisions/034-memory.md`).
 //!
 //! The shares take less than three quarters of a limit. The rest is for the program, its connections and the index.
 
