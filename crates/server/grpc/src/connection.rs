@@ -383,7 +383,7 @@ mod tests {
             for _ in 0..10 {
                 yield_now().await;
                 let is_pending =
-                    poll_fn(|context| Poll::Ready(Pin::new(&mut response).poll(context).is_pending())).await;
+                    poll_fn(|context| Poll::Ready(std::pin::Pin::new(&mut response).poll(context).is_pending())).await;
                 assert!(is_pending, "the inline poll has not sent the response");
             }
         });

@@ -141,11 +141,11 @@ mod tests {
     #[test]
     fn the_password_of_root_is_one_line_and_is_never_shown() {
         for content in ["pä ß", "pä ß\n", "\u{feff}pä ß\r\n\r\n"] {
-            let secret = password(content.as_bytes()).unwrap();
+            let secret = Secret(password_in_file(content.as_bytes()).unwrap());
             assert_eq!((secret.0.as_str(), format!("{secret:?}").as_str()), ("pä ß", "Secret(..)"));
         }
         for content in [&b"\n"[..], b"a\nb", b"a\0b\0", b"p\xe4", &[b'x'; 73]] {
-            assert!(password(content).is_err(), "{content:?}");
+            assert!(password_in_file(content).is_err(), "{content:?}");
         }
         for (file, reason) in [("empty", "one line in UTF-8"), ("missing", "there is no such file")] {
             assert!(run(&format!("--initial-root-password-file={file}"), &[]).unwrap_err().contains(reason));
