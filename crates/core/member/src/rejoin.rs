@@ -21,9 +21,11 @@
 //! - A member that an operator has removed never returns by itself.
 
 mod leader;
+mod outgrown;
 mod requester;
 mod successor;
 
 pub use leader::{Change, Decision, Leader, Refusal, addition, decide, promotions, unfinished, withdrawal};
+pub use outgrown::{abandon_bootstrap, is_outgrown};
 pub use requester::{Data, Objection, Report, Request, Step, is_ahead, next, objection};
 pub use successor::is_successor;

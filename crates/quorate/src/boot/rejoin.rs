@@ -6,7 +6,8 @@
 //!
 //! Invariants:
 //!
-//! - Files are set aside only after their id is removed. Until then, the rejoin may still be refused.
+//! - Files are set aside only after their id is removed, or if they hold a mere bootstrap. Until then, the rejoin may
+//!   still be refused.
 //! - The peers are recorded before the files are set aside, so an interrupted rejoin continues at the next start.
 
 mod requester;
@@ -15,17 +16,19 @@ mod survey;
 pub use survey::Survey;
 
 use super::errors::{refused, unreadable, unwritable};
+use super::identity::members_of;
 use super::plan::Plan;
 use super::tuning::store_settings;
 use super::{data_dir, repair_log};
 use crate::StartError;
 use config::{ClusterState, Config};
 use disk::{OsDisk, Overlay};
+use futures_util::future::BoxFuture;
 use member::boot::dirs;
 use member::boot::repair::{Peers, last_archive, set_aside};
 use member::first_start;
 use member::log::Identity;
-use member::rejoin::{Data, is_successor};
+use member::rejoin::{Data, abandon_bootstrap, is_outgrown, is_successor};
 use net::Dialer;
 use node::Handle;
 use requester::{Admitted, Requester};
@@ -123,14 +126,48 @@ pub async fn instead_of_restart(
 ) -> Result<Option<Plan>, StartError> {
     let Identity { member_id, cluster_id } = identity;
     let disk = data_dir::open(config)?;
-    let _locks = data_dir::lock_all(config, &disk)?;
+    let locks = data_dir::lock_all(config, &disk)?;
     // The overlay keeps this read from changing the files. Damage is reported when the data is opened.
     let roster = member::boot::roster(Overlay::new(disk.clone()), store_settings(config, identity)).unwrap_or_default();
     let peer_urls = known_urls(config, &roster);
     let mut requester = Requester::new(config, dialer, Data::FirstStart(member_id), Some(cluster_id), &peer_urls);
     requester.files = Some(&disk);
     let (survey, cause) = (requester.survey().await, format!("the files of member {member_id:x} are out of date"));
+    if survey.is_blank() && adopt_longer_list(config, &disk, identity, &roster)? {
+        drop(locks);
+        return plan_again(config, dialer).await.map(Some);
+    }
     requester.run(survey, &cause).await?.map(|admitted| finish(config, admitted, Some(&disk), &cause)).transpose()
+}
+
+/// Sets a bootstrap aside if the flags have outgrown it, and returns whether it has. Warns of any other difference.
+fn adopt_longer_list(config: &Config, disk: &OsDisk, own: Identity, roster: &Roster) -> Result<bool, StartError> {
+    let is_new = config.initial_cluster_state == ClusterState::New && config.discovery.is_none();
+    let is_founding = is_new && roster.members().len() > 0 && !roster.members().any(Member::has_run);
+    let Some(cluster) = config.join_cluster().ok().filter(|_| is_founding) else { return Ok(false) };
+    let (derived, listed) = members_of(&cluster, &config.initial_cluster_token);
+    if config.auto_rejoin
+        && config.strict_first_start
+        && is_outgrown(roster, &Vec::from_iter(listed.into_values()))
+        && let Some(files) = abandon_bootstrap(disk, own.member_id).map_err(|fault| unreadable(config, fault))?
+    {
+        tracing::info!(files, "repeating the first start with the longer --initial-cluster");
+        return Ok(true);
+    }
+    if derived != own.cluster_id {
+        tracing::warn!(
+            members = Vec::from_iter(roster.members().map(|member| member.name.as_str())).join(","),
+            advice = "start these members with the earlier list, because they may have data. If none has, delete this \
+                      member's data directory, and start it again",
+            "continuing a first start that was made with another --initial-cluster"
+        );
+    }
+    Ok(false)
+}
+
+/// The directory has no log any more, so this recurses only once.
+fn plan_again<'a>(config: &'a Config, dialer: &'a Dialer) -> BoxFuture<'a, Result<Plan, StartError>> {
+    Box::pin(super::identity::plan(config, dialer, None))
 }
 
 /// For a member that is beyond repair. `peer_urls` are those of the others, and the caller holds the locks of `disk`.
@@ -189,6 +226,8 @@ pub async fn check_replaced(
 /// After a change of the size, the flags derive a cluster that will never begin. A member that has started before it was
 /// added, or while its peers were down, would wait for that one forever. So would a joining member that has restarted
 /// before its first entries, and was removed and added again: it calls no peer, so none reports the removal.
+///
+/// It also resolves when a peer waits with a longer list. Only a new process can have that list in its flags.
 pub async fn until_listed_elsewhere(config: &Config, dialer: &Dialer, handle: &Handle) -> StartError {
     let node::Settings { member_id, cluster_id, .. } = *handle.settings();
     let (own_urls, token) = (url::to_strings(&config.initial_advertise_peer_urls), &config.initial_cluster_token);
@@ -202,8 +241,20 @@ pub async fn until_listed_elsewhere(config: &Config, dialer: &Dialer, handle: &H
         let mut listing = None;
         if is_derived {
             let mut survey = Survey::take(dialer, &peer_urls).await;
+            if config.strict_first_start
+                && survey.is_blank()
+                && let Some((url, _)) =
+                    survey.lists.iter().find(|(_, it)| is_outgrown(handle.view().roster(), &it.members))
+                && is_waiting()
+            {
+                return StartError::Config(format!(
+                    "the cluster cannot begin, because the member at {url} made its first start with a longer \
+                     --initial-cluster: start all members with that list. If no member of that list has data, you can \
+                     instead delete the data directory of that member, and start it with the shorter list"
+                ));
+            }
             survey.lists.retain(|(_, list)| list.members.iter().any(Member::has_run));
-            listing = survey.original_cluster(dialer, cluster_id, &own_urls, token).await;
+            listing = survey.original_cluster(dialer, cluster_id, &own_urls, config).await;
         }
         if listing.is_none() && is_empty {
             let requester = Requester::new(config, dialer, Data::Intact(member_id), Some(cluster_id), &peer_urls);

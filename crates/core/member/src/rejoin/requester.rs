@@ -126,16 +126,21 @@ pub fn objection(own: &[Card], peers: &[Card]) -> Option<Objection> {
     if own.first().is_some_and(|card| card.is_unused_restore || card.lineage.is_fresh_restore()) {
         return Some(Objection::Restored);
     }
-    // A bootstrap is apart from a restore, and from a cluster that began with fewer members, but has nothing to lose. The
-    // parts from the write-ahead log have no revision, so only their term shows that.
-    let is_founding = |part: &Card| part.lineage.term <= FOUNDING_TERM && !part.lineage.is_restored();
-    if own.first()?.lineage.is_blank() && own.iter().all(is_founding) {
+    // A bootstrap is apart from a restore, and from a cluster that began with fewer members, but has nothing to lose.
+    if is_bootstrap(own) {
         return None;
     }
     let with_data = || own.iter().filter(|own| !own.lineage.is_blank());
     let peer = peers.iter().find(|peer| with_data().any(|own| matches!(own.relation(peer), Relation::Apart { .. })))?;
     let revision = own.iter().map(|card| card.lineage.revision).max()?;
     Some(Objection::Apart { revision, peer: peer.id, peer_revision: peer.lineage.revision })
+}
+
+/// Whether the files with these cards have only the entries of a bootstrap.
+pub(super) fn is_bootstrap(own: &[Card]) -> bool {
+    // The parts from the write-ahead log have no revision, so only their term shows that.
+    let is_founding = |part: &Card| part.lineage.term <= FOUNDING_TERM && !part.lineage.is_restored();
+    own.first().is_some_and(|whole| whole.lineage.is_blank()) && own.iter().all(is_founding)
 }
 
 /// Whether the files have committed entries that none of the `peers` has yet. The member must then wait instead of

@@ -101,7 +101,7 @@ impl<'a> Requester<'a> {
         if let Some(derived) = self.cluster_id
             && self.config.auto_rejoin
             && self.data == Data::FirstStart(initial_id)
-            && let Some(original) = survey.original_cluster(self.dialer, derived, &self.own_urls, token).await
+            && let Some(original) = survey.original_cluster(self.dialer, derived, &self.own_urls, self.config).await
         {
             (self.cluster_id, self.data) = (Some(original), Data::Empty);
         }

@@ -1,6 +1,7 @@
 //! The member lists of the peers that respond.
 
 use crate::boot::refusals::PEER_TIMEOUT;
+use config::Config;
 use futures_util::future::join_all;
 use member::ids::MemberId;
 use member::rejoin::Report;
@@ -42,6 +43,11 @@ impl Survey {
         self.failures.extend(others.map(|(url, list)| format!("{url}: it belongs to another cluster, {:x}", list.id)));
     }
 
+    /// Whether no peer that responds has more than a bootstrap.
+    pub fn is_blank(&self) -> bool {
+        self.lists.iter().all(|(_, list)| is_blank(list))
+    }
+
     /// The members in all lists.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.lists.iter().flat_map(|(_, list)| &list.members)
@@ -59,15 +65,19 @@ impl Survey {
 
     /// A cluster other than `derived` that has a member at `own_urls` and was created with `token`. Flags or DNS records
     /// that were updated after a change of the members derive a wrong cluster id.
+    ///
+    /// A strict start ignores a mere bootstrap. Its members would wait forever for the list of one that joins them.
     pub async fn original_cluster(
         &self,
         dialer: &Dialer,
         derived: u64,
         own_urls: &[String],
-        token: &str,
+        config: &Config,
     ) -> Option<u64> {
-        for (url, Cluster { id, members, .. }) in &self.lists {
-            if *id != derived && report(dialer, url, members).await.matches(own_urls, token) {
+        let token = &config.initial_cluster_token;
+        for (url, list @ Cluster { id, members, .. }) in &self.lists {
+            let is_ignored = *id == derived || config.strict_first_start && is_blank(list);
+            if !is_ignored && report(dialer, url, members).await.matches(own_urls, token) {
                 return Some(*id);
             }
         }
@@ -84,6 +94,10 @@ impl Survey {
         }
         false
     }
+}
+
+fn is_blank(list: &Cluster) -> bool {
+    list.card.as_ref().is_some_and(|card| card.lineage.is_blank())
 }
 
 async fn report(dialer: &Dialer, url: &str, members: &[Member]) -> Report {

@@ -236,3 +236,32 @@ async fn a_first_deployment_must_match_a_cluster_that_runs() {
         assert!(resize(&cluster, &[&other, &previous]).await.unwrap_err().contains("already runs"));
     }
 }
+
+#[tokio::test]
+async fn a_cluster_that_has_not_begun_takes_a_longer_list() {
+    let mut cluster = Cluster::plan("resize-longer", 3, &FLAGS);
+    start(&mut cluster, 1..2);
+    cluster.members[1].logged("waiting for all initial members").await;
+
+    cluster.members[0].start();
+    assert!(!cluster.members[1].ended().await.success());
+    cluster.members[1].logged("made its first start with a longer --initial-cluster").await;
+
+    start(&mut cluster, 1..3);
+    await_size(&cluster, 3).await;
+}
+
+#[tokio::test]
+async fn a_first_start_keeps_its_list_if_a_dropped_member_may_have_data() {
+    let mut cluster = Cluster::plan("resize-shorter", 3, &FLAGS);
+    cluster.members[0].start();
+    cluster.members[0].logged("waiting for all initial members").await;
+    cluster.members[0].kill();
+
+    start(&mut cluster, 0..1);
+    let warning = cluster.members[0].logged("a first start that was made with another --initial-cluster").await;
+    assert!(warning.contains("m3") && warning.contains("delete this member's data directory"), "{warning}");
+
+    start(&mut cluster, 1..3);
+    await_size(&cluster, 3).await;
+}

@@ -65,6 +65,10 @@ impl World {
         require(Rule::Kept, !self.trail(at).is_fresh_restore(), format_args!("a rejoin undoes the restore of m{at}"));
     }
 
+    pub fn check_abandoned(&self, at: usize) {
+        require(Rule::Kept, !self.trail(at).has_data(), format_args!("m{at} gives up more than a bootstrap"));
+    }
+
     /// Call this while the first start of a member is in progress.
     pub fn check_bootstrap(&self, at: usize) {
         let (machine, own) = (&self.state.machines[at], self.process(at).expect("the member is running"));
@@ -104,13 +108,17 @@ impl World {
         self.machines().for_each(|at| self.check_available(at));
         let is_empty = self.machines().all(|at| !self.trail(at).has_data());
         let has_founders = self.state.machines[..self.state.founders].iter().all(|machine| !machine.flags.joins);
+        let is_pod = |at: usize| self.state.machines[at].flags.is_pod;
         let is_blank = |at: usize| {
-            self.directory(at).writes.is_empty() && self.process(at).is_none_or(|it| it.join_members.is_empty())
+            self.directory(at).writes.is_empty()
+                && self.process(at).is_none_or(|it| is_pod(at) || it.join_members.is_empty())
         };
         // Copies of one empty member have one id, and so no quorum.
         let is_own = |at: usize| {
             let stored = member::boot::identity(&self.directory(at).to_disk()).ok().flatten();
-            stored.is_none_or(|stored| stored == initial_cluster(at, self.state.founders).0)
+            // A pod gives up a first start with a shorter list.
+            let mut sizes = if is_pod(at) { 1 } else { self.state.founders }..=self.state.founders;
+            stored.is_none_or(|stored| sizes.any(|size| stored == initial_cluster(at, size).0))
         };
         let is_stuck =
             is_empty && has_founders && self.machines().all(is_blank) && (0..self.state.founders).all(is_own);

@@ -53,7 +53,7 @@ struct Release {
 pub fn run(seed: u64, options: Options) -> Counts {
     let rng = &mut Rng::with_seed(seed);
     let draw_size = |rng: &mut Rng| SIZES[rng.usize(..SIZES.len())];
-    let mut release = Release::install(seed, draw_size(rng), options);
+    let mut release = Release::install(seed, draw_size(rng), MACHINES_MAX, options);
     for _ in 0..STEPS {
         let (size, at) = (draw_size(rng), rng.usize(..MACHINES_MAX.min(release.wanted + 1)));
         let step = match rng.u8(..20) {
@@ -83,13 +83,21 @@ pub fn run(seed: u64, options: Options) -> Counts {
 /// # Panics
 /// If the run breaks a rule.
 pub fn run_steps(seed: u64, size: usize, steps: &[Step]) -> Counts {
-    let mut release = Release::install(seed, size, Options::default());
+    run_pending(seed, size, size, steps)
+}
+
+/// Like [`run_steps`], but only so many `pods` start at the installation.
+///
+/// # Panics
+/// If the run breaks a rule.
+pub fn run_pending(seed: u64, size: usize, pods: usize, steps: &[Step]) -> Counts {
+    let mut release = Release::install(seed, size, pods, Options::default());
     steps.iter().for_each(|&step| release.take(step));
     release.finish()
 }
 
 impl Release {
-    fn install(seed: u64, size: usize, options: Options) -> Release {
+    fn install(seed: u64, size: usize, pods: usize, options: Options) -> Release {
         let flags = Flags { is_strict: true, auto_rejoin: true, is_pod: true, ..Flags::default() };
         let mut world = World::new(State {
             options,
@@ -97,7 +105,9 @@ impl Release {
             founders: size,
             keeps_log: [seed % 4 < 2; 2],
             load_rounds: 1,
-            machines: (0..MACHINES_MAX).map(|at| Machine { flags, is_on: at < size, ..Machine::default() }).collect(),
+            machines: (0..MACHINES_MAX)
+                .map(|at| Machine { flags, is_on: at < size.min(pods), ..Machine::default() })
+                .collect(),
             record: Record::default(),
         });
         world.run_phase();

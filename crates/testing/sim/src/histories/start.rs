@@ -119,7 +119,14 @@ impl World {
             return restart(Start::ForceNewCluster);
         }
         let is_strict = false;
-        if first_start::check(disk, identity.member_id, is_strict)?.is_some()
+        let is_first_start = first_start::check(disk, identity.member_id, is_strict)?.is_some();
+        if is_first_start && self.adopt_longer_list(at, disk, identity)? {
+            self.note(format_args!("  m{at} repeats its first start"));
+            self.check_abandoned(at);
+            self.state.machines[at].directory.trail = Trail::default();
+            return self.plan(at, disk);
+        }
+        if is_first_start
             && let Some(plan) =
                 self.rejoin(at, disk, Data::FirstStart(identity.member_id), Some(identity.cluster_id))?
         {
@@ -128,6 +135,20 @@ impl World {
         self.refuse_exchanged(at, identity)?;
         // No start is interrupted here, so an existing log of a founder has its first entries.
         restart(Start::Join)
+    }
+
+    fn adopt_longer_list(&self, at: usize, disk: &SimDisk, own: Identity) -> Result<bool, Fault> {
+        let (flags, (derived, listed)) = (self.state.machines[at].flags, initial_cluster(at, self.state.founders));
+        if flags.joins || derived.cluster_id == own.cluster_id || !self.may_change_list(at) {
+            return Ok(false);
+        }
+        let roster = boot::roster(Overlay::new(disk.clone()), flags.store_settings(own)).unwrap_or_default();
+        Ok(rejoin::is_outgrown(&roster, &listed) && rejoin::abandon_bootstrap(disk, own.member_id)?.is_some())
+    }
+
+    pub fn may_change_list(&self, at: usize) -> bool {
+        let flags = self.state.machines[at].flags;
+        flags.auto_rejoin && flags.is_strict && self.named_peers(at).all(|(_, peer)| peer.lineage().is_blank())
     }
 
     /// Refuses the files of a member that has run at another machine, if a peer confirms that.
@@ -154,11 +175,15 @@ impl World {
         self.peers_in(at, cluster_id).map(|(_, peer)| Report::from(peer.roster())).collect()
     }
 
-    /// The peers in `--initial-cluster` that answer for a cluster other than `derived`.
-    fn strangers(&self, at: usize, derived: u64) -> impl Iterator<Item = (usize, &Process)> {
+    /// The peers in `--initial-cluster` that answer.
+    pub fn named_peers(&self, at: usize) -> impl Iterator<Item = (usize, &Process)> {
         let named = (0..self.state.founders).filter(move |_| at < self.state.founders);
-        let peers = named.filter_map(move |other| Some((other, self.reach(at, other)?)));
-        peers.filter(move |(_, peer)| peer.identity.cluster_id != derived)
+        named.filter_map(move |other| Some((other, self.reach(at, other)?)))
+    }
+
+    /// Those that answer for a cluster other than `derived`.
+    fn strangers(&self, at: usize, derived: u64) -> impl Iterator<Item = (usize, &Process)> {
+        self.named_peers(at).filter(move |(_, peer)| peer.identity.cluster_id != derived)
     }
 
     fn has_earlier_cluster(&self, at: usize, derived: u64) -> bool {
@@ -169,7 +194,9 @@ impl World {
 
     /// The clusters that list a member whose flags have derived its id and another cluster.
     pub fn original_clusters(&self, at: usize, data: Data, derived: u64) -> impl Iterator<Item = (u64, Report)> {
-        let reports = self.strangers(at, derived).map(|(_, it)| (it.identity.cluster_id, Report::from(it.roster())));
+        let is_strict = self.state.machines[at].flags.is_strict;
+        let peers = self.strangers(at, derived).filter(move |(_, it)| !(is_strict && it.lineage().is_blank()));
+        let reports = peers.map(|(_, it)| (it.identity.cluster_id, Report::from(it.roster())));
         reports.filter(move |(_, report)| {
             self.state.machines[at].flags.auto_rejoin
                 && data == Data::FirstStart(identity::member_id(&url(at), TOKEN, None))

@@ -84,7 +84,14 @@ impl World {
         let is_listed = || self.original_clusters(at, data, derived).any(|(_, report)| report.has_begun());
         if is_waiting && (is_listed() || is_empty && self.may_return(at, identity)) {
             self.exit(at, Exit::Failed("a cluster that has begun lists it".to_owned()));
+        } else if is_waiting && self.is_outgrown(at) {
+            self.exit(at, Exit::Failed("a peer has a longer list".to_owned()));
         }
+    }
+
+    fn is_outgrown(&self, at: usize) -> bool {
+        let own = self.process(at).expect("the member is running").roster();
+        self.may_change_list(at) && self.named_peers(at).any(|(_, peer)| rejoin::is_outgrown(own, &peer.list()))
     }
 
     fn publish(&mut self, at: usize) {

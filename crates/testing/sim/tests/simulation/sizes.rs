@@ -3,12 +3,14 @@
 use sim::failure::catch;
 use sim::histories::Event::{Rejoin, Start, Stop, Strict, Wipe};
 use sim::histories::sizes::Step::{self, Early, Event, Interrupt, Recover, Run, Scale, Upgrade};
-use sim::histories::sizes::{run, run_steps};
+use sim::histories::sizes::{run, run_pending, run_steps};
 use sim::histories::{Counts, Options, Rule};
 
 const SEEDS: u64 = 40;
 /// In these, a joining member is removed and added again before it has received an entry.
 const RARE_SEEDS: [u64; 2] = [932, 1858];
+/// In these, no volume has data, and some hold a first start with a shorter list.
+const OUTGROWN_SEEDS: [u64; 2] = [1953, 2157];
 
 #[track_caller]
 fn assert_breaks(rule: Rule, size: usize, steps: &[Step]) {
@@ -19,7 +21,7 @@ fn assert_breaks(rule: Rule, size: usize, steps: &[Step]) {
 #[test]
 fn random_changes_under_faults_keep_the_rules() {
     let mut counts = Counts::default();
-    for seed in (0..SEEDS).chain(RARE_SEEDS) {
+    for seed in (0..SEEDS).chain(RARE_SEEDS).chain(OUTGROWN_SEEDS) {
         let result = catch(|| run(seed, Options::default()));
         counts.add(result.unwrap_or_else(|failure| panic!("`sim histories replay sizes {seed}` fails: {failure}")));
     }
@@ -65,4 +67,20 @@ fn new_members_that_cannot_reach_the_cluster_need_a_strict_start() {
 #[test]
 fn new_members_that_have_seen_the_cluster_wait_without_a_strict_start() {
     run_steps(0, 1, &[Event(Strict(None)), Run, Early(3), Run, Event(Stop(0)), Event(Start(1)), Event(Start(2)), Run]);
+}
+
+#[test]
+fn a_release_that_has_not_begun_survives_a_change_of_the_size() {
+    for (seed, pods) in [(0, 1), (1, 2), (2, 1), (3, 2)] {
+        run_pending(seed, 3, pods, &[Upgrade(5)]);
+        run_pending(seed, 3, pods, &[Scale(0), Upgrade(5), Scale(4), Run, Upgrade(7)]);
+        // The hook refuses this, so the cluster begins with three members.
+        assert_eq!(run_pending(seed, 3, pods, &[Upgrade(1), Run]).removals, 0);
+    }
+}
+
+#[test]
+fn a_longer_list_begins_no_cluster_while_the_last_volume_with_data_is_down() {
+    let lost = [Scale(0), Event(Wipe(0)), Event(Wipe(1)), Scale(2), Run];
+    run_steps(0, 3, &[&lost[..], &[Upgrade(5), Event(Stop(2)), Run]].concat());
 }
