@@ -38,6 +38,10 @@ const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::f
 /// How long an archiver may take to store its last changes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
+fn encrypts(config: &Config) -> bool {
+    is_given(config, "recipient") || is_given(config, "recipients-file")
+}
+
 /// Begins when the member is `ready`. Returns `None` without the flag.
 pub(crate) fn start(
     config: &Config,
@@ -47,7 +51,7 @@ pub(crate) fn start(
 ) -> Option<Archiver> {
     let location = config.archive_location.as_ref()?;
     api::set_archiver(handle, "");
-    api::set_archive_unencrypted(handle, !is_given(config, "recipient") && !is_given(config, "recipients-file"));
+    api::set_archive_unencrypted(handle, !encrypts(config));
     if !location.contains("://") {
         tokio::spawn(device::watch(location.into(), config.data_dir.clone(), handle.clone()));
     }

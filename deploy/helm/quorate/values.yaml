@@ -43,6 +43,7 @@ backup:
   recipient: ""
 
 # Begins a new cluster with the data of an archive, once. It has no effect on a cluster that has data.
+# Remove these values afterwards, so that no later installation begins with that old state.
 restore:
   # It is only read, with the variables of backup.existingSecret. Also set backup.location, to a new place.
   location: ""
@@ -51,6 +52,7 @@ restore:
   # Chooses a history, if the archive has several.
   timeline: ""
   # For an encrypted archive, a Secret with the secret age key under the name "identity". Delete it afterwards.
+  # It needs backup.recipient.
   identitySecret: ""
 
 # Kubernetes does not let these change after the installation.

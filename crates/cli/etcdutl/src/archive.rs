@@ -28,6 +28,7 @@ use crate::show::format;
 const OUTPUT: Flag = Flag::text("output", "", "Required. The snapshot file to write. It must not exist.");
 pub const TIME: Flag = Flag::text("time", "", "Restore this time, such as '2026-12-28 14:05' or '10m ago'");
 pub const REV: Flag = Flag::int("rev", "Restore this revision");
+/// Its default also applies to `etcd --initial-restore-from`.
 pub const FALLBACK_TTL: Flag = Flag::text("fallback-ttl", "5m", "The TTL of a lease whose own was not recorded");
 
 /// The most problems that are printed as text.

@@ -3,8 +3,8 @@
 //! Each command module checks its arguments in the same order as etcd's etcdutl, calls a library (`offline`, `archive`
 //! or `provision`), and prints the result. No code exits the process; [`main`] returns the exit code.
 //!
-//! Besides the program, only the commands that etcdctl had until 3.5 are public. This crate must never depend on
-//! etcdctl.
+//! Besides the program, only one default and the commands that etcdctl had until 3.5 are public. This crate must never
+//! depend on etcdctl.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -24,6 +24,8 @@ mod salvage;
 mod show;
 mod snapshot;
 mod version;
+
+pub use self::archive::FALLBACK_TTL;
 
 use std::process::ExitCode;
 

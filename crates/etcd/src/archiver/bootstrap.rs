@@ -5,7 +5,7 @@
 //! `cluster restore` would likewise return to the state of that restore.
 
 use archive::{Credentials, Location};
-use config::Config;
+use config::{Config, InitialRestore};
 use std::path::Path;
 use std::time::Duration;
 use syntax::shell_word;
@@ -50,16 +50,24 @@ pub(super) async fn check_unused(config: &Config) -> Result<(), String> {
         let Some(location) = open(config).await? else { return Ok(false) };
         location.is_used().await
     };
-    match tokio::time::timeout(TIMEOUT, is_used).await {
-        Ok(Ok(false)) => Ok(()),
-        Ok(Ok(true)) => Err(format!(
-            "{location} shows that this cluster has run before. If other members still have their data, start them first. \
-             Otherwise give that location as --initial-restore-from, and a new one as --archive-location (with Helm, \
-             restore.location and backup.location)"
-        )),
-        Ok(Err(error)) => Err(format!("{location} may have data of this cluster, and cannot be read: {error}")),
-        Err(_) => Err(format!("{location} may have data of this cluster, and has not answered in time")),
-    }
+    let reason = match tokio::time::timeout(TIMEOUT, is_used).await {
+        Ok(Ok(false)) => return Ok(()),
+        Ok(Ok(true)) => format!(
+            "shows that this cluster has run before. If other members still have their data, start them first. Otherwise \
+             set both --initial-restore-from={} and a new --archive-location (with Helm, restore.location and \
+             backup.location)",
+            shell_word(location)
+        ),
+        Ok(Err(error)) => format!("may have data of this cluster, and cannot be read: {error}"),
+        Err(_) => "may have data of this cluster, and has not answered in time".to_owned(),
+    };
+    Err(match config.initial_restore.as_ref().filter(|restore| restore.source != location) {
+        Some(InitialRestore { source, .. }) => format!(
+            "{location} {reason}. If the cluster has served, do not only empty or change that location: {source} would be \
+             restored again, without the later writes. The time and the timeline of that restore are out of date too"
+        ),
+        None => format!("{location} {reason}"),
+    })
 }
 
 async fn last_revision(config: &Config, cluster_id: u64) -> Result<i64, archive::Error> {

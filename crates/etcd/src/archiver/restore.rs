@@ -2,6 +2,7 @@
 
 use super::bootstrap::{check_unused, credentials};
 use archive::read::{Options, Source, Target};
+use archive::time::parse_period;
 use archive::{Identities, Location, Time};
 use config::{Config, InitialRestore};
 use quorate::program::Backup;
@@ -9,13 +10,17 @@ use std::error::Error;
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-/// The TTL of a lease whose own was not recorded, as in `etcdutl`.
-const FALLBACK_TTL: Duration = Duration::from_secs(300);
+const UNENCRYPTED: &str = "the new archive would have the data of an encrypted one in plain text: add --recipient to \
+                           --archive-args (with Helm, set backup.recipient)";
 
 pub(crate) async fn read(config: &Config, restore: &InitialRestore) -> Result<Backup, Box<dyn Error>> {
     check_unused(config).await?;
+    if restore.identity_file.is_some() && !super::encrypts(config) {
+        return Err(UNENCRYPTED.into());
+    }
+    let fallback_ttl = parse_period(etcdutl::FALLBACK_TTL.default).expect("the default is a period");
     let target = restore.time.as_deref().map(Time::parse).transpose()?.map_or(Target::Newest, Target::Time);
     let temp_dir = config.archive_args.iter().find_map(|word| word.strip_prefix("--temp-dir="));
     let options = Options {
@@ -27,7 +32,7 @@ pub(crate) async fn read(config: &Config, restore: &InitialRestore) -> Result<Ba
     };
     tracing::info!(source = restore.source, "reading the backup");
     let mut source = Source::open(&restore.source, credentials(config), options).await?;
-    let (state, file) = Box::pin(source.restore(target, FALLBACK_TTL)).await?;
+    let (state, file) = Box::pin(source.restore(target, fallback_ttl)).await?;
     let (revision, time) = (state.point.revision, state.point.time.map(Time::rfc_3339));
     tracing::info!(revision, time, keys = state.keys, "read the backup");
     state.point.warnings.iter().for_each(|warning| tracing::warn!(warning, "check the restored state"));

@@ -8,7 +8,7 @@ use std::process::Command;
 const CHART: &str = "deploy/helm/quorate";
 /// Together with the defaults, these values reach each template.
 const ALL_FEATURES: &str = "--set=tls.enabled=true,auth.rbac.existingSecret=root,backup.location=s3://bucket,\
-    restore.location=s3://old,restore.time=2026-12-28T14:05:00Z,restore.identitySecret=key,\
+    restore.location=s3://old,restore.time=2026-12-28T14:05:00Z,restore.identitySecret=key,backup.recipient=age1key,\
     metrics.podMonitor.enabled=true,networkPolicy.allowExternal=false,podAntiAffinityPreset=soft";
 /// The manifest is applied again to running members, which a new memory limit could kill.
 const PLAIN: &str =

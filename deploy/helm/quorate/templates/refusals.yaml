@@ -13,6 +13,9 @@
 {{- if or (not $.Values.backup.location) (eq (clean .) (clean $.Values.backup.location)) }}
 {{- fail "restore.location needs a new backup.location, whose content keeps a loss of all volumes from repeating the restore" }}
 {{- end }}
+{{- if and $restore.identitySecret (not $.Values.backup.recipient) }}
+{{- fail "restore.identitySecret needs backup.recipient, or the new archive would have the same data in plain text" }}
+{{- end }}
 {{- if $.Values.plainManifest }}
 {{- fail "plainManifest has no learners, which restore.location needs" }}
 {{- end }}

@@ -26,7 +26,8 @@ fn a_release_is_restored_to_a_time_in_another_namespace_and_only_once() {
 
         apply_secret(new, "key", &json!({"identity": IDENTITY}));
         let restore = json!({"location": "/backup/old", "time": time, "identitySecret": "key"});
-        install_with_volume(new, json!({"auth": auth, "backup": {"location": "/backup/new"}, "restore": restore}));
+        let backup = json!({"location": "/backup/new", "recipient": RECIPIENT});
+        install_with_volume(new, json!({"auth": auth, "backup": backup, "restore": restore}));
         await_name(new, 3, "joe");
         await_name(old, 1, "mistake");
         lose_all_volumes(old);
