@@ -8,6 +8,7 @@
 //! - The first member never begins an empty cluster, so the others cannot either.
 //! - It restores only after all others have answered that they are empty.
 //! - It serves only after the restore is recorded outside the data directories.
+//! - No member serves until all vote.
 
 use super::errors::refused;
 use super::identity::{self, is_first_start};
@@ -16,12 +17,15 @@ use super::rejoin::Survey;
 use crate::{StartError, notify};
 use config::{Config, InitialCluster};
 use member::boot::Start;
+use member::ids::MemberId;
 use net::Dialer;
-use node::{Handle, NewRole};
+use node::Handle;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use store::roster::Member;
+use store::roster::identity::{cluster_id, member_id};
 use syntax::url;
 use telemetry::logging::throttle::Throttle;
 
@@ -115,9 +119,8 @@ pub async fn complete(config: &Config, handle: &Handle, record: impl AsyncFn() -
     let Some(cluster) = config.initial_restore.as_ref().and_then(|_| cluster_of_first(config)) else { return };
     let is_pending = || {
         let view = handle.view();
-        // Only an initial member has a name before it has run.
         let me = view.roster().get(handle.settings().member_id);
-        view.lineage().is_restored() && me.is_some_and(|me| !me.name.is_empty() && !me.has_run())
+        view.lineage().is_restored() && me.is_some_and(|me| is_unpublished_founder(handle, me))
     };
     let attempt = async || {
         // After a crash, the store can be behind the log.
@@ -126,7 +129,9 @@ pub async fn complete(config: &Config, handle: &Handle, record: impl AsyncFn() -
             record().await?;
             for urls in cluster.members.values().map(|urls| url::to_strings(urls)) {
                 if !handle.view().roster().members().any(|member| member.is_at(&urls)) {
-                    handle.add_member(urls, NewRole::Learner).await.map_err(|error| error.to_string())?;
+                    let learner =
+                        Member { id: learner_id(&urls), peer_urls: urls, is_learner: true, ..Member::default() };
+                    handle.add_with_id(learner).await.map_err(|error| error.to_string())?;
                 }
             }
         }
@@ -140,5 +145,45 @@ pub async fn complete(config: &Config, handle: &Handle, record: impl AsyncFn() -
             tracing::warn!(error, "cannot complete the restore yet");
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Whether `member` has begun the cluster alone, and has not published its URLs.
+fn is_unpublished_founder(handle: &Handle, member: &Member) -> bool {
+    !member.has_run() && cluster_id(&[member.id]) == handle.settings().cluster_id
+}
+
+/// The id tells the learners of the restore from those of a later growth, whatever the flags are by then.
+fn learner_id(peer_urls: &[String]) -> MemberId {
+    member_id(peer_urls, "learner of a restore", None)
+}
+
+/// The peer URLs of the members for which a restored cluster waits before it serves. Empty in any other cluster.
+pub fn awaited(handle: &Handle) -> Vec<String> {
+    let view = handle.view();
+    let roster = view.roster();
+    let is_of_restore = |member: &Member| {
+        // A rejoin derives this id for a learner that has lost its data, and another one for a voter.
+        let successor = |old: &MemberId| member_id(&member.peer_urls, &format!("successor of {old:x} "), Some(0));
+        let next = |old: &MemberId| roster.is_removed(*old).then(|| successor(old));
+        std::iter::successors(Some(learner_id(&member.peer_urls)), next).any(|id| id == member.id)
+    };
+    let is_awaited = |member: &&Member| match member.is_learner {
+        true => is_of_restore(member),
+        // It may have further learners to add.
+        false => is_unpublished_founder(handle, member) && roster.members().any(is_of_restore),
+    };
+    roster.members().chain(roster.successors()).filter(is_awaited).flat_map(|member| member.peer_urls.clone()).collect()
+}
+
+/// Resolves when no member is [`awaited`]. This member must have caught up.
+pub async fn await_voters(handle: &Handle) {
+    let mut changes = handle.roster_changes();
+    changes.mark_unchanged();
+    while let awaited @ [_, ..] = &awaited(handle)[..] {
+        tracing::info!(awaited = awaited.join(","), "clients must wait until all members of the restored cluster vote");
+        if changes.changed().await.is_err() {
+            return std::future::pending().await;
+        }
     }
 }

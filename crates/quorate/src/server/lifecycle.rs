@@ -389,6 +389,7 @@ async fn serve_clients(
         if config.initial_auth {
             tasks::enable_initial_auth(handle).await;
         }
+        initial_restore::await_voters(handle).await;
         if config.security.clients.issuer.is_some() {
             spawn(tasks::replicate_revocations(handle.clone()));
         }
@@ -398,10 +399,13 @@ async fn serve_clients(
             "permissions may have changed, or this member may have been removed; clients must wait for a quorum"
         );
     }
+    let may_diagnose = async {
+        tasks::await_missing_quorum(handle, running.committed_at_start).await;
+        initial_restore::awaited(handle).is_empty()
+    };
     let lacks_quorum = tokio::select! {
         () = &mut published => false,
-        () = tasks::await_missing_quorum(handle, running.committed_at_start),
-            if !running.has_unconfirmed_restriction => true,
+        true = may_diagnose, if !running.has_unconfirmed_restriction => true,
     };
     let is_starting = lacks_quorum || tasks::awaits_promotion(handle);
     handle.set_starting(is_starting);

@@ -55,6 +55,10 @@ pub(super) async fn read(handle: &Handle) -> Result<(), Error> {
     if node::tasks::is_initial_auth_pending(handle) {
         return Err(Error::Other("authentication is not enabled yet; see the log".to_owned()));
     }
+    // A restored cluster has a leader long before all its members vote.
+    if !handle.is_port_open() && handle.view().lineage().is_restored() {
+        return Err(Unavailable::Starting.into());
+    }
     Ok(())
 }
 

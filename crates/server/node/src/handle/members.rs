@@ -35,8 +35,15 @@ impl Handle {
     pub async fn add_member(&self, peer_urls: Vec<String>, role: NewRole) -> Result<MemberAddReply, Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
         let id = roster::identity::member_id(&peer_urls, "", Some(now.cast_signed()));
-        let is_learner = role == NewRole::Learner;
-        let member = Member { id, peer_urls, is_learner, ..Member::default() };
+        self.add_with_id(Member { id, peer_urls, is_learner: role == NewRole::Learner, ..Member::default() }).await
+    }
+
+    /// Adds a member whose id the caller has chosen.
+    ///
+    /// # Errors
+    /// Those of [`Handle::add_member`], or if the id has been used.
+    pub async fn add_with_id(&self, member: Member) -> Result<MemberAddReply, Error> {
+        let Member { id, is_learner, .. } = member;
         self.check_addition(&member)?;
         let kind = if is_learner { Kind::ConfChangeAddLearnerNode } else { Kind::ConfChangeAddNode };
         let context = roster::addition_to_json(&member, self.0.settings.max_learners);

@@ -33,6 +33,11 @@ impl Handle {
         self.0.diversion_changed.notify_waiters();
     }
 
+    /// Whether the client port has been opened.
+    pub fn is_port_open(&self) -> bool {
+        self.0.port_opened.get().is_some()
+    }
+
     /// Whether a request has probably waited for the client port to open. The acceptance of its connection decides,
     /// because all that follows is slow just then: the clients that have waited shake hands and send at once.
     pub fn has_waited_for_port(&self, accepted_at: Instant) -> bool {

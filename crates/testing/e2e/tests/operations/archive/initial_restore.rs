@@ -3,12 +3,14 @@
 use super::support::*;
 use proto::etcdserverpb::MemberListRequest;
 use std::fs;
-use testkit::{Cluster, ELECTIONS, Member, our_program, until};
+use testkit::{Cluster, ELECTION, ELECTIONS, Member, http1, our_program, until};
 
 /// Those of the Helm chart.
 const FLAGS: [&str; 5] =
     ["--auto-rejoin", "--strict-first-start", "--auto-promote-learners", "--max-learners=6", "--archive-exclusive"];
 const WAITING: &str = "waiting to restore";
+const AWAITS_VOTERS: &str = "until all members of the restored cluster vote";
+const BLOCKED: &str = "cannot complete the restore yet";
 const USED: &str = "has run before";
 
 /// An archive in which a key is `old` at the returned time, and `newest` in the end.
@@ -37,6 +39,13 @@ async fn expect_value(cluster: &Cluster, value: &str) {
         .await;
         assert_eq!(keys_at(&member.client(), 0).await[0].value, value);
     }
+}
+
+/// Returns a directory that keeps the record of the restore from being written.
+fn block_record(own: &Archive) -> String {
+    let record = format!("{}/etcd-archive/restored", own.location);
+    fs::create_dir_all(&record).unwrap();
+    record
 }
 
 fn wipe(member: &mut Member) {
@@ -76,7 +85,8 @@ async fn neither_restarts_nor_lost_data_repeat_a_restore() {
 
     cluster.members.iter_mut().for_each(wipe);
     cluster.members[1..].iter_mut().for_each(Member::start);
-    expect_refusal(&mut cluster.members[0], USED).await;
+    expect_refusal(&mut cluster.members[0], &format!("--initial-restore-from={}", own.location)).await;
+    cluster.members[0].logged(&format!("{} would be restored again", source.location)).await;
 }
 
 #[tokio::test]
@@ -84,16 +94,63 @@ async fn an_interrupted_restore_continues() {
     let ((source, _), own) = (source().await, Archive::new());
     let mut cluster = plan(2, &own, &["--initial-restore-from", &source.location]);
     fs::create_dir_all(cluster.members[0].data.join("restore.partial/member")).unwrap();
-    // The record cannot replace a directory.
-    let record = format!("{}/etcd-archive/restored", own.location);
-    fs::create_dir_all(&record).unwrap();
+    let record = block_record(&own);
     cluster.start_all();
-    cluster.members[0].logged("cannot complete the restore yet").await;
+    cluster.members[0].logged(BLOCKED).await;
     cluster.kill_all();
     fs::remove_dir(record).unwrap();
     fs::remove_dir_all(&source.location).unwrap();
     cluster.start_all();
     expect_value(&cluster, "newest").await;
+}
+
+#[tokio::test]
+async fn no_member_serves_until_all_vote() {
+    let ((source, _), own) = (source().await, Archive::new());
+    let mut cluster = plan(3, &own, &["--initial-restore-from", &source.location]);
+    let metrics = [6, 7].map(|number| cluster.ports.port(number));
+    for (member, port) in cluster.members.iter_mut().zip(metrics) {
+        member.flags(&[&format!("--listen-metrics-urls=http://127.0.0.1:{port}")]);
+    }
+    let expect_closed = async |cluster: &Cluster, number: usize, line: &str| {
+        cluster.members[number].logged(line).await;
+        let client = cluster.members[number].client().with_timeout(Some(ELECTION));
+        assert!(client.kv().put("key", "early").await.is_err());
+        assert_eq!(http1::get(metrics[number], "/readyz").await.status, 503);
+    };
+    let record = block_record(&own);
+    cluster.start_all();
+    expect_closed(&cluster, 0, BLOCKED).await;
+
+    cluster.members[1..].iter_mut().for_each(Member::kill);
+    fs::remove_dir(record).unwrap();
+    expect_closed(&cluster, 0, AWAITS_VOTERS).await;
+
+    cluster.members[0].kill();
+    fs::remove_file(&cluster.members[0].log).unwrap();
+    cluster.members[..2].iter_mut().for_each(Member::start);
+    expect_closed(&cluster, 0, "promoted a learner").await;
+    expect_closed(&cluster, 1, AWAITS_VOTERS).await;
+
+    // The kill drops the requests that wait at the client ports.
+    cluster.kill_all();
+    cluster.start_all();
+    expect_value(&cluster, "newest").await;
+}
+
+#[tokio::test]
+async fn a_later_change_of_the_size_delays_no_start() {
+    let ((source, _), own) = (source().await, Archive::new());
+    let mut cluster = plan(2, &own, &["--initial-restore-from", &source.location]);
+    cluster.start_all();
+    expect_value(&cluster, "newest").await;
+    let (client, id, url) = (cluster.members[0].client(), cluster.id(1).await, cluster.members[1].peer_url());
+    until("the member is removed", async || client.member_remove(id).await.ok()).await;
+    cluster.members[1].kill();
+    client.member_add_as_learner(vec![url]).await.unwrap();
+    cluster.members[0].kill();
+    cluster.members[0].start();
+    until("it serves", async || client.kv().put("key", "later").await.ok()).await;
 }
 
 #[tokio::test]
@@ -103,6 +160,7 @@ async fn a_restore_that_is_not_possible_begins_nothing() {
         ("--initial-restore-time=2999-01-01T00:00:00Z", "in the future"),
         (&format!("--archive-location={}", source.location), USED),
         (&format!("--archive-location={}/not/mounted", own.location), "cannot be read"),
+        ("--initial-restore-identity-file=key", "add --recipient"),
         ("--strict-first-start=false", "needs --strict-first-start"),
     ] {
         let mut cluster = plan(1, &own, &["--initial-restore-from", &source.location, flag]);
