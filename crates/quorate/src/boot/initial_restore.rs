@@ -18,6 +18,7 @@ use crate::{StartError, notify};
 use config::{Config, InitialCluster};
 use member::boot::Start;
 use member::ids::MemberId;
+use member::rejoin::learner_successor;
 use net::Dialer;
 use node::Handle;
 use std::fs::File;
@@ -163,9 +164,7 @@ pub fn awaited(handle: &Handle) -> Vec<String> {
     let view = handle.view();
     let roster = view.roster();
     let is_of_restore = |member: &Member| {
-        // A rejoin derives this id for a learner that has lost its data, and another one for a voter.
-        let successor = |old: &MemberId| member_id(&member.peer_urls, &format!("successor of {old:x} "), Some(0));
-        let next = |old: &MemberId| roster.is_removed(*old).then(|| successor(old));
+        let next = |old: &MemberId| roster.is_removed(*old).then(|| learner_successor(*old, &member.peer_urls));
         std::iter::successors(Some(learner_id(&member.peer_urls)), next).any(|id| id == member.id)
     };
     let is_awaited = |member: &&Member| match member.is_learner {

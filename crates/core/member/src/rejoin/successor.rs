@@ -22,7 +22,12 @@ fn derived(old: MemberId, peer_urls: &[String], attempt: i64) -> MemberId {
 
 /// Whether a rejoin has added `member`: in place of any voter, or directly in place of the learner `old`.
 pub(super) fn has_rejoined(member: &Member, old: MemberId) -> bool {
-    is_successor(member.id) || member.id == derived(old, &member.peer_urls, 0)
+    is_successor(member.id) || member.id == learner_successor(old, &member.peer_urls)
+}
+
+/// The id that a rejoin gives to the learner `old`.
+pub fn learner_successor(old: MemberId, peer_urls: &[String]) -> MemberId {
+    derived(old, peer_urls, 0)
 }
 
 /// The learner that replaces `old`. Every leader derives the same one.
