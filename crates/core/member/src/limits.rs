@@ -1,6 +1,6 @@
 //! The limits of a member. Every queue, batch and retry should have one here.
 //!
-//! Under a memory limit, the runtime lowers the byte limits of the queues of entries by one factor.
+//! Under a memory limit, the runtime lowers the byte limits of the queues that the member itself fills.
 
 use std::time::Duration;
 

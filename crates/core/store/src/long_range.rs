@@ -178,6 +178,11 @@ impl<D: Disk> LongRange<D> {
         self.part == Part::Done
     }
 
+    /// The size of its largest record. A piece can be that long.
+    pub fn record_bytes_max(&self) -> usize {
+        self.record_bytes_max
+    }
+
     /// The next KeyValues of a response that is not in key order. They exceed `bytes` by at most one KeyValue. None are
     /// left when [`LongRange::held_bytes`] is zero.
     ///

@@ -34,13 +34,10 @@ pub fn core_config(config: &Config, identity: Identity, request_timeout: Duratio
     }
     core.torn_tail_timeout = config.torn_tail_timeout;
     core.checks_changes = config.strict_reconfig_check;
-    for bytes in [&mut core.raft.inflight_bytes_max, &mut core.raft.uncommitted_bytes_max, &mut core.bounds.held_bytes]
-    {
-        *bytes = ENTRIES.scale(*bytes);
-    }
-    for bytes in [&mut core.backlog_bytes_max, &mut core.bounds.tail_bytes] {
-        *bytes = ENTRIES.scale(*bytes as usize) as u64;
-    }
+    // The limits on what peers send stay. A peer may have more memory, and a forwarded write would be dropped silently.
+    core.raft.inflight_bytes_max = ENTRIES.scale(core.raft.inflight_bytes_max);
+    core.bounds.held_bytes = ENTRIES.scale(core.bounds.held_bytes);
+    core.bounds.tail_bytes = ENTRIES.scale(core.bounds.tail_bytes as usize) as u64;
     core
 }
 

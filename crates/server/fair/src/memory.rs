@@ -13,28 +13,34 @@ pub static UPLOADS: Share = Share::new("uploads", 256 << 20, 3).with_reserve(4, 
 /// Long responses. The guarantee covers two lists.
 pub static RESPONSES: Share = Share::new("responses", 160 << 20, 5).with_reserve(5, 1 << 20);
 /// Watchers, without their events.
-pub static WATCHERS: Share = Share::new("watchers", 1088 << 20, 8).with_reserve(17, 64 << 10);
+pub static WATCHERS: Share = Share::new("watchers", 1088 << 20, 8).with_reserve(17, 1 << 20);
 /// Events that wait for their streams. Further ones are sent as long watch responses.
 pub static EVENTS: Share = Share::new("events", 32 << 20, 1);
+/// The pieces of such responses, while clients have much unread.
+pub static LONG_EVENTS: Share = Share::new("long_events", 128 << 20, 1);
 /// Other requests over HTTP/2. Each takes much more than a call, and they must not displace calls.
 pub static HTTP_STREAMS: Share = Share::new("http_streams", 1024 << 20, 2);
+/// Long bodies over HTTP/1 wait for this. Their memory is in the following shares.
+pub static HTTP_UPLOADS: Share = Share::new("http_uploads", 192 << 20, 1);
 /// Requests at the JSON gateway that are being received or served.
 pub static GATEWAY_REQUESTS: Share = Share::new("gateway_requests", 256 << 20, 2);
 /// Long lines of the gateway that are being built or sent.
 pub static GATEWAY_LINES: Share = Share::new("gateway_lines", 64 << 20, 1);
-/// The same requests in API version 2.
+/// Requests in API version 2.
 pub static V2_REQUESTS: Share = Share::new("v2_requests", 256 << 20, 2);
 /// Values that the console sends for decoding.
 pub static CONSOLE_REQUESTS: Share = Share::new("console_requests", 64 << 20, 1);
 /// Entries of the log. Their queues refer to the same buffers, and [shrink together](Share::scale).
 pub static ENTRIES: Share = Share::new("entries", 256 << 20, 8);
 
-static TABLE: [&Share; 11] = [
+static TABLE: [&Share; 13] = [
     &CALLS,
     &UPLOADS,
     &RESPONSES,
     &WATCHERS,
     &EVENTS,
+    &LONG_EVENTS,
+    &HTTP_UPLOADS,
     &HTTP_STREAMS,
     &GATEWAY_REQUESTS,
     &GATEWAY_LINES,
@@ -45,6 +51,10 @@ static TABLE: [&Share; 11] = [
 
 /// The table gives each share so many parts of the limit.
 const PARTS: u64 = 64;
+/// A lower limit counts as this one. The queues of entries must hold a whole message.
+const LIMIT_BYTES_MIN: u64 = 128 << 20;
+/// The limit allows one client connection for so many bytes. One with a watch at the gateway takes nearly that.
+const CONNECTION_BYTES: u64 = 100 << 10;
 /// No share shrinks below this multiple of the largest request, which can be four times as long in JSON.
 const REQUESTS_MIN: usize = 6;
 /// The highest cost of a request that can use a reserve. It covers a txn on the largest value.
@@ -65,6 +75,11 @@ impl Size {
     /// Sizes the shares, unless that was done or one has been used. Returns the size that is in effect.
     pub fn apply(self) -> Size {
         *SIZE.get_or_init(|| self)
+    }
+
+    /// The most client connections. Each has buffers and exemptions that are in no share.
+    pub fn connections_max(self) -> usize {
+        self.limit_bytes.and_then(|limit| usize::try_from(limit / CONNECTION_BYTES).ok()).unwrap_or(usize::MAX)
     }
 
     /// The size that is in effect.
@@ -102,7 +117,7 @@ impl Share {
     }
 
     fn bytes_at(&self, Size { limit_bytes, request_bytes }: Size) -> usize {
-        let part = limit_bytes.and_then(|limit| usize::try_from(limit / PARTS * self.parts).ok());
+        let part = limit_bytes.and_then(|limit| usize::try_from(limit.max(LIMIT_BYTES_MIN) / PARTS * self.parts).ok());
         part.unwrap_or(usize::MAX).max(request_bytes.saturating_mul(REQUESTS_MIN)).min(self.full_bytes)
     }
 
@@ -124,9 +139,9 @@ impl Share {
         self.scheduler.get_or_init(|| Scheduler::new(self.name, self.limits()))
     }
 
-    /// A holding of zero bytes for [the current flow](Flow::current).
+    /// A holding of zero bytes for [the current flow](Flow::current), which can always have [`crate::EXEMPT_BYTES`].
     pub fn holding(&self) -> Holding {
-        self.scheduler().holding(Flow::current())
+        self.scheduler().holding(Flow::current()).with_exemption()
     }
 }
 
@@ -147,13 +162,14 @@ mod tests {
     fn the_shares_leave_a_quarter_of_the_limit() {
         for mib in [512, 1_024, 4_096] {
             let sum: usize = TABLE.into_iter().chain([&UPLOADS]).map(|share| share.bytes_at(size(mib))).sum();
+            let sum = sum - HTTP_UPLOADS.bytes_at(size(mib));
             assert!(sum as u64 <= (mib << 20) / 4 * 3, "{sum} bytes of {mib} MiB");
         }
     }
 
     #[test]
     fn a_share_is_between_a_few_requests_and_its_full_size() {
-        assert_eq!([1, 512, 1 << 40].map(|mib| CALLS.bytes_at(size(mib)) >> 20), [9, 80, 512]);
+        assert_eq!([1, 512, 1 << 40].map(|mib| CALLS.bytes_at(size(mib)) >> 20), [20, 80, 512]);
         assert_eq!(CALLS.bytes_at(Size { request_bytes: 20 << 20, ..size(512) }), 120 << 20);
         assert_eq!(CALLS.bytes_at(Size::default()), 512 << 20);
     }

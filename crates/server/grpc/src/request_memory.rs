@@ -85,7 +85,7 @@ pub struct Account {
     messages: BTreeMap<StreamId, Message>,
     /// When a message that had to wait last got its grant.
     last_grant: Arc<Mutex<Instant>>,
-    /// Runs while messages are incomplete and none of them grows.
+    /// Runs while messages are incomplete and none is granted or completed.
     stall: Option<Pin<Box<Sleep>>>,
 }
 
@@ -110,10 +110,10 @@ impl Account {
     /// The overhead of a new call beside `calls` others, if it fits. [`Account::open`] must follow in either case.
     pub fn admit(&mut self, is_plain: bool, head_bytes: usize, calls: usize) -> Option<Overhead> {
         let (plain_bytes, bytes) = if is_plain { (head_bytes + PLAIN_BYTES, 0) } else { (0, head_bytes + CALL_BYTES) };
-        let has_unread = self.unsent.bytes() > EXEMPT_BYTES;
-        let is_exempt = calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS && !has_unread;
-        // Unread responses can exceed the share. A whole step makes the scheduler check that.
-        let more = if has_unread { bytes + STEP_BYTES } else { bytes };
+        let is_light = head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS && self.unsent.bytes() <= EXEMPT_BYTES;
+        let is_exempt = is_light && calls < EXEMPT_CALLS;
+        // Exempt calls and unread responses were not checked. A whole step makes the scheduler do that.
+        let more = if is_light && calls > EXEMPT_CALLS { bytes } else { bytes + STEP_BYTES };
         (is_exempt || (self.calls.try_set(self.reported(more)) && self.plain.try_set(self.plain_bytes + plain_bytes)))
             .then_some(Overhead { plain_bytes, bytes })
     }
@@ -146,7 +146,7 @@ impl Account {
         let granted = if let Admission::Passed(Some(grant)) = &message.admission { grant.cost() } else { 0 };
         let held = bytes.saturating_sub(granted);
         let has_grown = held > message.held;
-        if partial != message.partial {
+        if partial < message.partial {
             self.stall = None;
         }
         // After an error, the call ends and releases the message.
@@ -197,18 +197,20 @@ impl Account {
         }
         if let Admission::Waiting(waiting) = admission {
             *admission = Admission::Passed(ready!(waiting.as_mut().poll(context)));
+            self.stall = None;
         }
         Poll::Ready(())
     }
 
-    /// A client that has stopped sending would block others with memory that it does not use. Its messages lose their
-    /// grants, and count only with what has arrived.
+    /// A client that sends slowly would block others with memory that it does not use yet. Its messages lose their
+    /// grants, and count only with what has arrived. They keep them if they might then be refused.
     pub fn release_stalled(&mut self, context: &mut Context<'_>) {
         while self.partial_bytes > 0
             && self.stall.get_or_insert_with(|| Box::pin(sleep(STALLED_AFTER))).as_mut().poll(context).is_ready()
         {
             self.stall = None;
-            for message in self.messages.values_mut().filter(|message| message.partial > 0) {
+            let has_space = self.limits.calls.scheduler().used() < self.limits.calls.bytes() / 2;
+            for message in self.messages.values_mut().filter(|message| has_space && message.partial > 0) {
                 if let Admission::Passed(grant) = &mut message.admission
                     && grant.take_if(|grant| grant.delays_others()).is_some()
                 {

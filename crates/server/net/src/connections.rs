@@ -132,7 +132,8 @@ impl Pool {
                 "most" = capacity,
                 "open-files-limit" = os::open_files_limit(),
                 "suppressed-lines" = suppressed,
-                "too many {} connections; new ones wait or replace unused ones. Check the limit of open files (ulimit -n)",
+                "too many {} connections; new ones wait or replace unused ones. Check the limit of open files (ulimit -n), \
+                 and that of memory",
                 self.name
             );
         } else {

@@ -28,7 +28,7 @@ use crate::workloads::connect;
 const RESIDENT_BYTES_MAX: u64 = 7_000_000_000;
 const POLL: Duration = Duration::from_millis(50);
 
-/// With this flag, the members get `--fill` further keys. They must stay below the limit, and keep the quiet lease.
+/// With this flag, the members get `--fill` further keys. They must stay below the limit, and serve the quiet client.
 const MEMORY_LIMIT: &str = "--memory-limit-bytes=";
 
 /// The puts in one txn of the fill.
@@ -82,6 +82,7 @@ pub fn measure(flood: Flood, program: &Path, directory: &Path, plan: &Plan) -> R
             "a member has exceeded its limit: {resident_peak:?} bytes"
         );
         ensure!(!observed.is_lease_lost, "the quiet client has lost its lease");
+        ensure!(observed.failures.is_empty(), "requests of the quiet client have failed: {:?}", observed.failures);
     }
 
     let microseconds = |part| observed.latencies.quantile(part).as_secs_f64() * 1e6;

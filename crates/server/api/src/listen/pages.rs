@@ -5,9 +5,11 @@ use crate::http::{Listener, Site, Transport, console};
 use crate::limits::client_limits;
 use ::http::{Request, Response};
 use bytes::Bytes;
+use fair::memory::HTTP_UPLOADS;
+use fair::{EXEMPT_BYTES, Flow, Grant};
 use grpc::{Answer, Code, HttpBody, Inbound, Limits, Metadata, Method, Outbound, Service, Status};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use net::connections::Slot;
@@ -28,6 +30,8 @@ use tokio::sync::watch;
 /// retried. The timeout is therefore long enough to close only connections that are probably abandoned. hyper uses the
 /// same timeout for incomplete request headers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+/// After this wait, a body is read without a turn. Clients that have stopped sending may hold all turns.
+const UPLOAD_WAIT_MAX: Duration = Duration::from_secs(3);
 /// The limit on the concurrent requests of an HTTP/2 connection.
 const HTTP2_STREAMS_MAX: u32 = 200;
 
@@ -58,6 +62,7 @@ pub(super) async fn serve(
         half_close.allow(!may_wait && !is_call);
         let site = site.clone();
         async move {
+            let _turn = upload_turn(&site.client.flow, request.body().size_hint().lower()).await;
             let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
             Ok::<_, Infallible>(site.answer(request).await)
         }
@@ -78,6 +83,13 @@ pub(super) async fn serve(
     }
 }
 
+/// Leaves a long body in its socket for a while, so that a burst is delayed before its memory has to be refused.
+async fn upload_turn(flow: &Flow, body_bytes: u64) -> Option<Grant> {
+    let bytes = usize::try_from(body_bytes).ok().filter(|bytes| *bytes > EXEMPT_BYTES)?;
+    let granted = HTTP_UPLOADS.scheduler().acquire(flow, bytes.min(HTTP_UPLOADS.bytes() / 2));
+    tokio::time::timeout(UPLOAD_WAIT_MAX, granted).await.ok()
+}
+
 /// Resolves when a connection of this listener must take no further requests.
 pub(super) async fn closing(listener: Listener, handle: &Handle, stopped: watch::Receiver<bool>) {
     tokio::select! {
@@ -89,7 +101,7 @@ pub(super) async fn closing(listener: Listener, handle: &Handle, stopped: watch:
 impl Service for Site {
     const HAS_GRPC: bool = false;
 
-    fn flow(&self) -> fair::Flow {
+    fn flow(&self) -> Flow {
         self.client.flow.clone()
     }
 

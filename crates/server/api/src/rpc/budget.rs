@@ -39,9 +39,14 @@ pub(super) fn is_long(view: &View, request: &RangeRequest) -> bool {
     view.range_work(request) > WORK_INLINE_MAX
 }
 
-/// The current size limit for a response that is built at once. It is lower while clients have much unread.
+/// The current size limit for a response that is built at once.
 pub(super) fn inline_bytes_max() -> usize {
-    if total_unsent_bytes() < CALLS.bytes() / 8 { INLINE_BYTES_MAX } else { INLINE_BYTES_MIN }
+    if has_much_unread() { INLINE_BYTES_MIN } else { INLINE_BYTES_MAX }
+}
+
+/// Whether the responses that clients have not read begin to displace calls.
+pub(super) fn has_much_unread() -> bool {
+    total_unsent_bytes() >= CALLS.bytes() / 8
 }
 
 /// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
@@ -83,8 +88,13 @@ pub(super) async fn measured(
         range
     });
     let range = measured.await.map_err(|error| read_error(handle, error))?;
-    if let Some(reservation) = &mut reservation {
-        reservation.shrink(2 * PIECE_BYTES + range.held_bytes());
+    let pieces_bytes = (2 * PIECE_BYTES).max(range.record_bytes_max());
+    if pieces_bytes > 2 * PIECE_BYTES && sorted < PIECE_BYTES {
+        // A piece has at least one whole value. Waiting with a grant could deadlock.
+        drop(reservation.take());
+        reservation = reserve(permit, pieces_bytes + range.held_bytes()).await;
+    } else if let Some(reservation) = &mut reservation {
+        reservation.shrink(pieces_bytes + range.held_bytes());
     }
     Ok((range, reservation))
 }
@@ -132,6 +142,8 @@ impl LongMessage for StreamedRange {
 
 /// Boxed, to keep the futures of short requests small.
 async fn reserve(permit: &Permit<'_>, bytes: usize) -> Option<Grant> {
+    // Only one response of this size fits. With a higher cost, it would wait for the end of every slow list.
+    let bytes = bytes.min(RESPONSES.limits().shared / 4 * 3);
     Some(Box::pin(permit.handle().shares().responses.acquire(permit.flow(), bytes)).await)
 }
 
@@ -143,7 +155,6 @@ pub(super) async fn reserve_temporary(permit: &Permit<'_>, bytes: usize) -> Opti
 /// Reserves memory for a response that is built as a whole, unless it is small. The reservation is twice its size,
 /// because the decoded and encoded forms briefly coexist.
 pub(super) async fn reserve_response(permit: &Permit<'_>, bytes: usize) -> Result<Option<Grant>, Status> {
-    // A response that exceeds the share is built alone.
     let bytes_max = WHOLE_BYTES_MAX.min(2 * RESPONSES.limits().shared);
     if bytes > bytes_max {
         let text = format!(
@@ -156,7 +167,7 @@ pub(super) async fn reserve_response(permit: &Permit<'_>, bytes: usize) -> Resul
 }
 
 fn is_small(bytes: usize) -> bool {
-    bytes <= INLINE_BYTES_MIN || (bytes <= INLINE_BYTES_MAX / 8 && inline_bytes_max() == INLINE_BYTES_MAX)
+    bytes <= INLINE_BYTES_MIN || (bytes <= INLINE_BYTES_MAX / 8 && !has_much_unread())
 }
 
 /// What a call has done by the time of its response.

@@ -40,6 +40,7 @@ mod traced;
 mod watch;
 mod watch_login;
 mod watch_long;
+mod watch_piece;
 mod watch_wire;
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! Sends the watch responses that Hub has not built in memory, as fast as the client reads them.
 //!
 //! A gRPC message starts with its length, so its events are read twice: to measure them, and to encode them in pieces.
-//! A stream that waits for its client holds one piece and no shared budget, so it delays nobody.
+//! A stream that waits for its client holds at most [one piece](watch_piece), and delays nobody.
 
 use super::actor::Actor;
 use super::answer::failed;
 use super::streams::Responses;
+use super::watch_piece;
 use super::watch_wire::{encode, field_len, put_event};
 use fair::Flow;
 use grpc::{Code, Status};
@@ -49,14 +50,21 @@ pub(super) async fn send(
         let fields = encode(&header, &head);
         outbound.ready().await?;
         outbound.send_piece(Some(fields.len() + missing), fields)?;
+        // The length of a piece that is partly sent, and of that part.
+        let (mut length, mut sent) = (0, 0);
         while missing > 0 {
             outbound.ready().await?;
+            let mut rest = events.clone();
             let (piece, stop) =
-                read(handle, flow, views, &mut events, PIECE_BYTES, |piece, event| put_event(&event, piece)).await?;
-            missing =
-                missing.checked_sub(piece.len()).filter(|&left| left == 0 || stop == Stop::Piece).ok_or_else(lost)?;
-            if !piece.is_empty() {
-                outbound.send_piece(None, piece.into_boxed_slice().into())?;
+                read(handle, flow, views, &mut rest, PIECE_BYTES, |piece, event| put_event(&event, piece)).await?;
+            let fits = |&left: &usize| (left == 0 || stop == Stop::Piece) && (sent == 0 || piece.len() == length);
+            let left = missing.checked_sub(piece.len()).filter(fits).ok_or_else(lost)?;
+            length = piece.len();
+            if length > 0 {
+                sent = watch_piece::send(outbound, flow, piece.into_boxed_slice(), sent).await?;
+            }
+            if sent == length {
+                (events, missing, sent) = (rest, left, 0);
             }
         }
         if end == Stop::End {

@@ -5,7 +5,7 @@ use crate::flow::Flow;
 use crate::queue::Order;
 use std::time::Instant;
 
-/// A flow can hold this much even when the reserve is used up.
+/// A connection can send a request of this size even when the reserve is used up.
 pub const EXEMPT_BYTES: usize = 64 << 10;
 
 /// A number of bytes that a flow holds. They are released on drop.
@@ -17,12 +17,14 @@ pub struct Holding {
     /// The part of `bytes` that is from the reserve.
     reserved: usize,
     bytes_max: usize,
+    /// It can always grow while its flow holds no more than this.
+    exempt_bytes: usize,
 }
 
 impl Scheduler {
     /// A holding of zero bytes.
     pub fn holding(&self, flow: Flow) -> Holding {
-        Holding { scheduler: self.clone(), flow, bytes: 0, reserved: 0, bytes_max: usize::MAX }
+        Holding { scheduler: self.clone(), flow, bytes: 0, reserved: 0, bytes_max: usize::MAX, exempt_bytes: 0 }
     }
 
     /// Like [`Scheduler::holding`], for memory that is kept for long. It can grow to only half the shared capacity.
@@ -34,6 +36,11 @@ impl Scheduler {
 }
 
 impl Holding {
+    pub(crate) fn with_exemption(mut self) -> Holding {
+        self.exempt_bytes = EXEMPT_BYTES;
+        self
+    }
+
     /// The bytes that it holds.
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -58,7 +65,7 @@ impl Holding {
         let (lane, change) = (state.lane(&self.flow, 0), bytes.abs_diff(self.bytes));
         if bytes > self.bytes {
             let pool = state.pool_for(lane, change, Order::InTurn).filter(|_| bytes <= self.bytes_max);
-            if pool.is_none() && may_refuse && state.held_by(lane) + change > EXEMPT_BYTES {
+            if pool.is_none() && may_refuse && state.held_by(lane) + change > self.exempt_bytes {
                 state.refuse(&self.flow, Instant::now());
                 return false;
             }
@@ -104,7 +111,9 @@ mod tests {
         let fill = |user| filled(scheduler.holding(Flow::default().with_user(user)));
         let mut holdings: Vec<_> = (0..60).map(|_| fill("ann")).collect();
         assert!(holdings.is_sorted_by(|one, next| one.bytes() >= next.bytes()));
-        assert_eq!((holdings[0].bytes(), holdings[1].bytes() / MIB, holdings[59].bytes()), (64 * MIB, 1, EXEMPT_BYTES));
+        assert_eq!((holdings[0].bytes(), holdings[1].bytes() / MIB, holdings[59].bytes()), (64 * MIB, 1, 0));
+        let exempt = scheduler.holding(Flow::default().with_user("ann")).with_exemption();
+        assert_eq!(filled(exempt).bytes(), EXEMPT_BYTES);
         assert_eq!(fill("bob").bytes(), MIB / 2);
         holdings[1].set(100 * MIB);
         assert!(holdings[1].try_set(99 * MIB), "a decrease is never refused");

@@ -249,11 +249,11 @@ async fn without_request_memory_only_small_requests_on_quiet_connections_are_ser
     });
     let exhausted = |(code, message): (String, String)| code == "8" && message.contains("too much memory");
     let mut busy = Client::new(server.connect()).await;
-    let _open: Vec<_> = (0..40).map(|_| busy.begin("/test.Echo/Unary", &[])).collect();
+    let _open: Vec<_> = (0..16).map(|_| busy.begin("/test.Echo/Unary", &[])).collect();
     assert!(exhausted(busy.begin("/test.Echo/Unary", &[]).answer().await.grpc()));
 
     let mut quiet = Client::new(server.connect()).await;
-    assert!(exhausted(quiet.begin("/test.Echo/Unary", &[("token", &"t".repeat(90_000))]).answer().await.grpc()));
+    assert!(exhausted(quiet.begin("/test.Echo/Unary", &[("token", &"t".repeat(10_000))]).answer().await.grpc()));
     assert!(exhausted(quiet.call("/test.Echo/Unary", &[], frame(&[1; 200_000])).await.grpc()));
     let sent = tokio::time::Instant::now();
     assert_eq!(quiet.call("/test.Echo/Unary", &[], frame(&[1; 30_000])).await.body, frame(&[1; 30_000]));

@@ -149,7 +149,7 @@ impl Inbox {
         let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
         self.put(|batch| {
             let has_space = batch.messages.len() < limits::MESSAGES_MAX
-                && fits(batch.message_bytes, bytes, ENTRIES.scale(limits::MESSAGE_BYTES_MAX));
+                && fits(batch.message_bytes, bytes, limits::MESSAGE_BYTES_MAX);
             if !is_droppable || has_space {
                 batch.message_bytes += bytes;
                 batch.messages.push(message);

@@ -47,7 +47,7 @@ pub async fn until_delayed(member: &Member, resource: &str, count: u32) {
     .await;
 }
 
-async fn until_pending(member: &Member, count: u32) {
+pub async fn until_pending(member: &Member, count: u32) {
     let pending = async || metric(member, "/metrics", "etcd_server_proposals_pending").await;
     until("the proposals are pending", async || (pending().await == i64::from(count)).then_some(())).await;
 }

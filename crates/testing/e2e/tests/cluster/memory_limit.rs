@@ -1,13 +1,13 @@
 //! A member with little memory delays or refuses a flood, names its client, and serves a bystander.
 
-use crate::fair_shares::until_delayed;
+use crate::fair_shares::{until_delayed, until_pending};
 use crate::proxies::metric;
 use futures_util::future::join_all;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::methods::path;
-use testkit::{Cluster, http2};
+use testkit::{Cluster, Member, SlowDisk, http2};
 
 const LIMIT: &str = "--memory-limit-bytes=134217728";
 
@@ -58,4 +58,55 @@ async fn a_stream_gets_half_the_memory_of_watchers_and_another_still_gets_some()
     assert_eq!(busy.0, [7, 10]);
     until_delayed(member, "watchers", 2).await;
     assert!(ask(vec![create]).await.0.is_empty());
+}
+
+#[tokio::test]
+async fn large_events_for_unread_streams_displace_no_calls_and_arrive_whole() {
+    let cluster = Cluster::start("memory-events", 1, &[LIMIT]).await;
+    let port = cluster.members[0].client_port;
+    let (mut readers, client) = (Vec::new(), cluster.client());
+    // More different events than can be kept, each for two streams.
+    let put = |number: usize| PutRequest {
+        key: format!("k{}", number % 30).into(),
+        value: (0..1_000_000).map(|offset| ((offset + number % 30) % 251) as u8).collect(),
+        ..PutRequest::default()
+    };
+    for number in 0..60 {
+        let create = WatchCreateRequest { key: put(number).key, ..WatchCreateRequest::default() };
+        let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        let mut reader =
+            http2::Reader::new(http2::Client::connect(port).await.start(path::WATCH, &request).body().await);
+        assert!(reader.next::<WatchResponse>().await.expect("a response").created);
+        readers.push(reader);
+    }
+    for number in 0..30 {
+        client.put(put(number)).await.expect("a put");
+    }
+    let small = PutRequest { key: "small".into(), ..PutRequest::default() };
+    assert!(join_all((0..500).map(|_| client.put(small.clone()))).await.iter().all(Result::is_ok));
+    let responses = join_all(readers.iter_mut().map(http2::Reader::next::<WatchResponse>)).await;
+    for (number, response) in responses.into_iter().enumerate() {
+        assert!(response.expect("an event").events[0].kv.as_ref().is_some_and(|kv| kv.value == put(number).value));
+    }
+}
+
+#[tokio::test]
+async fn a_leader_with_less_memory_drops_no_forwarded_write() {
+    let mut cluster = Cluster::plan("memory-mixed", 3, &[]);
+    cluster.members[0].arguments.push(LIMIT.to_owned());
+    let disks: Vec<_> = cluster.members.iter_mut().map(Member::slow_disk).collect();
+    cluster.start_all();
+    cluster.make_leader(0).await;
+    disks.iter().zip(&cluster.members).for_each(|(disk, member)| disk.hang(&member.data.join("member/log")));
+    let (follower, value) = (&cluster.members[1], vec![7; 1_000_000].into());
+    let (mut connection, put) = (
+        http2::Client::connect(follower.client_port).await,
+        PutRequest { key: "k".into(), value, ..PutRequest::default() },
+    );
+    let calls: Vec<_> = (0..24).map(|_| connection.start(path::PUT, &put)).collect();
+    until_pending(follower, 24).await;
+    disks.iter().for_each(SlowDisk::release);
+    for call in calls {
+        assert!(call.answer().await.message::<PutResponse>().header.is_some());
+    }
 }
