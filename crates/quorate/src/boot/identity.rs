@@ -5,7 +5,7 @@
 use super::errors::{advice_to_add, unreadable, with_cluster_hint};
 use super::learners::refuse_many_learners;
 use super::old_etcd::refuse_old_etcd;
-use super::plan::Plan;
+use super::plan::{Plan, members_of};
 use super::refusals::{check_directory, refuse_exchanged, refuse_lost, remember_run, resolve};
 use super::rejoin::{self, Survey};
 use super::tuning::store_settings;
@@ -15,12 +15,10 @@ use config::{ClusterError, ClusterState, Config, Discovery, InitialCluster};
 use disk::Overlay;
 use futures_util::future::{FutureExt, try_join};
 use member::boot::{Start, dirs};
-use member::ids::MemberId;
 use member::log::Identity;
 use net::Dialer;
 use prost::Message;
 use proto::raftpb;
-use std::collections::BTreeMap;
 use store::roster::{self, Member};
 use syntax::Url;
 
@@ -72,10 +70,12 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             })
         }
         Some(identity) => {
-            if is_first_start(config)
-                && let Some(plan) = rejoin::instead_of_restart(config, dialer, identity).await?
-            {
-                return Ok(plan);
+            if is_first_start(config) {
+                if let Some(plan) = rejoin::instead_of_restart(config, dialer, identity).await? {
+                    return Ok(plan);
+                } else if stored_identity(config)?.is_none() {
+                    return plan_new(config, dialer, discovered).await;
+                }
             }
             refuse_exchanged(config, dialer, identity).await?;
             let start = restart_mode(config, identity, discovered);
@@ -120,21 +120,6 @@ fn stored_identity(config: &Config) -> Result<Option<Identity>, StartError> {
     // Another process may be writing these files.
     let _lock = data_dir::lock(config)?;
     member::boot::identity(&data_dir::open(config)?).map_err(|fault| unreadable(config, fault))
-}
-
-/// Returns the cluster id and the initial members by id.
-pub fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<MemberId, Member>) {
-    let members: BTreeMap<MemberId, Member> = cluster
-        .members
-        .iter()
-        .map(|(name, urls)| {
-            let peer_urls: Vec<String> = urls.iter().map(Url::to_string).collect();
-            let id = roster::identity::member_id(&peer_urls, token, None);
-            (id, Member { id, name: name.clone(), peer_urls, client_urls: Vec::new(), is_learner: false })
-        })
-        .collect();
-    let ids: Vec<MemberId> = members.keys().copied().collect();
-    (roster::identity::cluster_id(&ids), members)
 }
 
 async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, StartError> {

@@ -1,8 +1,12 @@
 //! How a member is going to start.
 
+use config::InitialCluster;
 use member::boot::Start;
+use member::ids::MemberId;
 use member::log::Identity;
-use store::roster::Member;
+use std::collections::BTreeMap;
+use store::roster::{self, Member};
+use syntax::Url;
 
 /// The member's identity and start mode, determined before its data is opened.
 pub struct Plan {
@@ -30,4 +34,19 @@ impl Plan {
             false => format!("this member has no data and would begin an empty cluster, but {reason}"),
         }
     }
+}
+
+/// Returns the cluster id and the initial members by id.
+pub fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<MemberId, Member>) {
+    let members: BTreeMap<MemberId, Member> = cluster
+        .members
+        .iter()
+        .map(|(name, urls)| {
+            let peer_urls: Vec<String> = urls.iter().map(Url::to_string).collect();
+            let id = roster::identity::member_id(&peer_urls, token, None);
+            (id, Member { id, name: name.clone(), peer_urls, client_urls: Vec::new(), is_learner: false })
+        })
+        .collect();
+    let ids: Vec<MemberId> = members.keys().copied().collect();
+    (roster::identity::cluster_id(&ids), members)
 }

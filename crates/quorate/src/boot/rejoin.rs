@@ -16,14 +16,12 @@ mod survey;
 pub use survey::Survey;
 
 use super::errors::{refused, unreadable, unwritable};
-use super::identity::members_of;
-use super::plan::Plan;
+use super::plan::{Plan, members_of};
 use super::tuning::store_settings;
 use super::{data_dir, repair_log};
 use crate::StartError;
 use config::{ClusterState, Config};
 use disk::{OsDisk, Overlay};
-use futures_util::future::BoxFuture;
 use member::boot::dirs;
 use member::boot::repair::{Peers, last_archive, set_aside};
 use member::first_start;
@@ -118,7 +116,8 @@ pub async fn instead_of_join(
     }
 }
 
-/// For a directory with the first-start marker. Returns `None` if that start may continue.
+/// For a directory with the first-start marker. Returns `None` if that start may continue, or if it was set aside
+/// to begin again with a longer list.
 pub async fn instead_of_restart(
     config: &Config,
     dialer: &Dialer,
@@ -126,7 +125,7 @@ pub async fn instead_of_restart(
 ) -> Result<Option<Plan>, StartError> {
     let Identity { member_id, cluster_id } = identity;
     let disk = data_dir::open(config)?;
-    let locks = data_dir::lock_all(config, &disk)?;
+    let _locks = data_dir::lock_all(config, &disk)?;
     // The overlay keeps this read from changing the files. Damage is reported when the data is opened.
     let roster = member::boot::roster(Overlay::new(disk.clone()), store_settings(config, identity)).unwrap_or_default();
     let peer_urls = known_urls(config, &roster);
@@ -134,8 +133,7 @@ pub async fn instead_of_restart(
     requester.files = Some(&disk);
     let (survey, cause) = (requester.survey().await, format!("the files of member {member_id:x} are out of date"));
     if survey.is_blank() && adopt_longer_list(config, &disk, identity, &roster)? {
-        drop(locks);
-        return plan_again(config, dialer).await.map(Some);
+        return Ok(None);
     }
     requester.run(survey, &cause).await?.map(|admitted| finish(config, admitted, Some(&disk), &cause)).transpose()
 }
@@ -163,11 +161,6 @@ fn adopt_longer_list(config: &Config, disk: &OsDisk, own: Identity, roster: &Ros
         );
     }
     Ok(false)
-}
-
-/// The directory has no log any more, so this recurses only once.
-fn plan_again<'a>(config: &'a Config, dialer: &'a Dialer) -> BoxFuture<'a, Result<Plan, StartError>> {
-    Box::pin(super::identity::plan(config, dialer, None))
 }
 
 /// For a member that is beyond repair. `peer_urls` are those of the others, and the caller holds the locks of `disk`.

@@ -13,8 +13,7 @@
 mod image;
 
 use super::errors::{self, unreadable};
-use super::identity::members_of;
-use super::plan::Plan;
+use super::plan::{Plan, members_of};
 use super::repair_log::{self, Kind};
 use super::tuning::store_settings;
 use super::{data_dir, discovery, rejoin, wal_dir};
