@@ -38,6 +38,7 @@ backup:
   location: ""
   # A Secret with the variables for that store, such as AWS_ACCESS_KEY_ID.
   existingSecret: ""
+  # Such as 36h, 7d, 2w or forever.
   retain: 7d
   # A public key of age. Without it, the archive is not encrypted.
   recipient: ""
@@ -47,7 +48,7 @@ backup:
 restore:
   # It is only read, with the variables of backup.existingSecret. Also set backup.location, to a new place.
   location: ""
-  # Such as "2026-12-28T14:05:00Z". By default, the newest state.
+  # With a time zone, such as "2026-12-28T14:05:00Z". By default, the newest state.
   time: ""
   # Chooses a history, if the archive has several.
   timeline: ""

@@ -58,7 +58,9 @@ pub(super) async fn check_unused(config: &Config) -> Result<(), String> {
              backup.location)",
             shell_word(location)
         ),
-        Ok(Err(error)) => format!("may have data of this cluster, and cannot be read: {error}"),
+        Ok(Err(error)) => format!(
+            "may have data of this cluster, and cannot be read: {error}. Mount or create it, or correct its name"
+        ),
         Err(_) => "may have data of this cluster, and has not answered in time".to_owned(),
     };
     Err(match config.initial_restore.as_ref().filter(|restore| restore.source != location) {

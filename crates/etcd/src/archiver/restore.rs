@@ -14,6 +14,9 @@ use std::time::SystemTime;
 
 const UNENCRYPTED: &str = "the new archive would have the data of an encrypted one in plain text: add --recipient to \
                            --archive-args (with Helm, set backup.recipient)";
+/// A time that is left from an earlier restore lies before the new archive. Its nearest point would be the oldest state.
+const OLD_TIME: &str = "A restore lacks all writes after its time. For the newest state, remove --initial-restore-time (with \
+                        Helm, restore.time)";
 
 pub(crate) async fn read(config: &Config, restore: &InitialRestore) -> Result<Backup, Box<dyn Error>> {
     check_unused(config).await?;
@@ -32,7 +35,10 @@ pub(crate) async fn read(config: &Config, restore: &InitialRestore) -> Result<Ba
     };
     tracing::info!(source = restore.source, "reading the backup");
     let mut source = Source::open(&restore.source, credentials(config), options).await?;
-    let (state, file) = Box::pin(source.restore(target, fallback_ttl)).await?;
+    let (state, file) = Box::pin(source.restore(target, fallback_ttl)).await.map_err(|error| match restore.time {
+        Some(_) => format!("{error}. {OLD_TIME}"),
+        None => error.to_string(),
+    })?;
     let (revision, time) = (state.point.revision, state.point.time.map(Time::rfc_3339));
     tracing::info!(revision, time, keys = state.keys, "read the backup");
     state.point.warnings.iter().for_each(|warning| tracing::warn!(warning, "check the restored state"));

@@ -10,6 +10,8 @@ const CHART: &str = "deploy/helm/quorate";
 const ALL_FEATURES: &str = "--set=tls.enabled=true,auth.rbac.existingSecret=root,backup.location=s3://bucket,\
     restore.location=s3://old,restore.time=2026-12-28T14:05:00Z,restore.identitySecret=key,backup.recipient=age1key,\
     metrics.podMonitor.enabled=true,networkPolicy.allowExternal=false,podAntiAffinityPreset=soft";
+const BACKUP_VOLUME: &str = "--set=extraVolumes[0].name=b,extraVolumes[0].nfs.path=/,\
+    extraVolumeMounts[0].name=b,extraVolumeMounts[0].mountPath=/backup";
 /// The manifest is applied again to running members, which a new memory limit could kill.
 const PLAIN: &str =
     "--set=plainManifest=true,networkPolicy.enabled=false,resources.limits=null,resources.requests.memory=512Mi";
@@ -26,6 +28,10 @@ const PLAIN_HEADER: &str = "\
 pub fn lint() -> Result<()> {
     shell::run(helm(&["lint", "--strict", "--quiet", CHART])?)?;
     shell::run(helm(&["lint", "--strict", "--quiet", CHART, ALL_FEATURES])?)?;
+    for (location, is_shared) in [("/backup/a", true), ("/backups", false), ("/var/lib/etcd/a", false)] {
+        let rendered = helm(&["template", CHART, &format!("{BACKUP_VOLUME},backup.location={location}")])?.output()?;
+        ensure!(rendered.status.success() == is_shared, "the chart misjudges {location} as backup.location");
+    }
     for (path, content) in derived()? {
         ensure!(fs::read_to_string(shell::root().join(path))? == content, "{path} is out of date; run `cargo x chart`");
     }

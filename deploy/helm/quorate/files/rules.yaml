@@ -88,6 +88,15 @@ groups:
           description: At 100 %, all members refuse puts. Delete keys and compact the history, or raise the quota.
           manual: docs/guides/repair.md#over-the-quota
 
+      - alert: EtcdIndexMemoryHigh
+        expr: quorate_index_memory_bytes{job=~".*etcd.*"} / (quorate_memory_limit_bytes{job=~".*etcd.*"} > 0) >= 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The index of member {{ $labels.instance }} of {{ $labels.job }} takes a quarter of its memory limit.
+          description: The member can run out of memory under load. Raise the limit, or delete keys and compact the history.
+          manual: docs/reference/memory.md#the-index
+
       - alert: EtcdDiskSlow
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*etcd.*"}[5m])) > 0.1
         for: 10m

@@ -5,13 +5,22 @@
 {{- if and .Values.plainManifest .Values.tls.enabled (not $secrets) }}
 {{- fail "certificates name their namespace, so plainManifest needs tls.existingSecrets" }}
 {{- end }}
-{{- if and (hasPrefix "/" (.Values.backup.location | default "")) (not .Values.extraVolumeMounts) }}
-{{- fail "a directory as backup.location needs a shared volume in extraVolumes and extraVolumeMounts" }}
-{{- end }}
 {{- $restore := .Values.restore | default dict }}
+{{- range $name, $location := dict "backup" .Values.backup.location "restore" $restore.location }}
+{{- $isShared := not (hasPrefix "/" ($location | default "")) }}
+{{- range $mount := $.Values.extraVolumeMounts }}
+{{- range $.Values.extraVolumes }}
+{{- $lasts := and (eq .name $mount.name) (not (hasKey . "emptyDir")) (not (hasKey . "ephemeral")) }}
+{{- $isShared = or $isShared (and $lasts (hasPrefix (print (clean $mount.mountPath) "/") (print (clean $location) "/"))) }}
+{{- end }}
+{{- end }}
+{{- if not $isShared }}
+{{- fail (printf "a directory as %s.location must be on a shared volume of extraVolumes and extraVolumeMounts" $name) }}
+{{- end }}
+{{- end }}
 {{- with $restore.location }}
 {{- if or (not $.Values.backup.location) (eq (clean .) (clean $.Values.backup.location)) }}
-{{- fail "restore.location needs a new backup.location, whose content keeps a loss of all volumes from repeating the restore" }}
+{{- fail "restore.location needs a backup.location that is unused and differs from it, because the restore is recorded there" }}
 {{- end }}
 {{- if and $restore.identitySecret (not $.Values.backup.recipient) }}
 {{- fail "restore.identitySecret needs backup.recipient, or the new archive would have the same data in plain text" }}

@@ -170,7 +170,11 @@ async fn step(client: &mut Client, wanted: &List, previous: Option<&List>) -> st
         Step::Add(name, urls) => match client.member_add_as_learner(urls.to_vec()).await {
             Ok(_) => {
                 // A deployment tool starts the member itself.
-                let advice = if previous.is_none() { " Start it with --initial-cluster-state=existing." } else { "" };
+                let advice = if previous.is_none() {
+                    " Start it with --initial-cluster-state=existing and --auto-rejoin."
+                } else {
+                    ""
+                };
                 out::line(&format!("Added {name} as a learner at {}.{advice}", urls.join(",")))?;
             }
             Err(error) if error.has_message(TOO_MANY_LEARNERS) => return Err(Waiting::Learners.into()),

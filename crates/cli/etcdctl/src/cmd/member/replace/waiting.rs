@@ -131,7 +131,9 @@ impl fmt::Display for Waiting {
                 "the new member does not answer: {why}; if it runs, and only this machine cannot reach it, use `etcdctl member \
                  remove {old:x}`"
             ),
-            Waiting::Learners => out.write_str("--max-learners is reached until a learner has started and is promoted"),
+            Waiting::Learners => {
+                out.write_str("--max-learners is reached until a learner runs and --auto-promote-learners promotes it")
+            }
             Waiting::TooFewVoters => out.write_str("too few voters have started"),
             Waiting::Unhealthy => out.write_str("too few voters have been connected to each other for 5 seconds"),
             Waiting::Cluster(why, _) => write!(out, "the cluster cannot do it now: {why}"),
