@@ -65,6 +65,7 @@ pub async fn plan(
             return Ok(plan);
         }
         let mut survey = Survey::take(dialer, &cluster.other_urls(&config.name)).await;
+        survey.refuse_longer_list(|listed| listed.len() > cluster.members.len())?;
         survey.retain(plan.identity.cluster_id);
         if survey.begun(plan.identity.cluster_id).next().is_some() {
             return Ok(plan);

@@ -235,16 +235,10 @@ pub async fn until_listed_elsewhere(config: &Config, dialer: &Dialer, handle: &H
         if is_derived {
             let mut survey = Survey::take(dialer, &peer_urls).await;
             if config.strict_first_start
-                && survey.is_blank()
-                && let Some((url, _)) =
-                    survey.lists.iter().find(|(_, it)| is_outgrown(handle.view().roster(), &it.members))
+                && let Err(error) = survey.refuse_longer_list(|listed| is_outgrown(handle.view().roster(), listed))
                 && is_waiting()
             {
-                return StartError::Config(format!(
-                    "the cluster cannot begin, because the member at {url} made its first start with a longer \
-                     --initial-cluster: start all members with that list. If no member of that list has data, you can \
-                     instead delete the data directory of that member, and start it with the shorter list"
-                ));
+                return error;
             }
             survey.lists.retain(|(_, list)| list.members.iter().any(Member::has_run));
             listing = survey.original_cluster(dialer, cluster_id, &own_urls, config).await;

@@ -1,5 +1,6 @@
 //! The member lists of the peers that respond.
 
+use crate::StartError;
 use crate::boot::refusals::PEER_TIMEOUT;
 use config::Config;
 use futures_util::future::join_all;
@@ -41,6 +42,18 @@ impl Survey {
     pub fn retain(&mut self, cluster_id: u64) {
         let others = self.lists.extract_if(.., |(_, list)| list.id != cluster_id);
         self.failures.extend(others.map(|(url, list)| format!("{url}: it belongs to another cluster, {:x}", list.id)));
+    }
+
+    /// Fails if no cluster has begun, and a peer waits with a list that `is_longer` than this member's.
+    pub fn refuse_longer_list(&self, is_longer: impl Fn(&[Member]) -> bool) -> Result<(), StartError> {
+        match self.lists.iter().find(|(_, it)| self.is_blank() && is_longer(&it.members)) {
+            None => Ok(()),
+            Some((url, _)) => Err(StartError::Config(format!(
+                "the cluster cannot begin, because the member at {url} made its first start with a longer \
+                 --initial-cluster: start all members with that list. If no member of that list has data, you can \
+                 instead delete the data directory of that member, and start it with the shorter list"
+            ))),
+        }
     }
 
     /// Whether no peer that responds has more than a bootstrap.

@@ -90,6 +90,17 @@ async fn neither_restarts_nor_lost_data_repeat_a_restore() {
 }
 
 #[tokio::test]
+async fn the_first_member_exits_if_the_list_has_grown() {
+    let (source, own) = (Archive::new(), Archive::new());
+    let mut cluster = plan(3, &own, &["--initial-restore-from", &source.location]);
+    let shorter = cluster.members[..2].iter().map(|it| format!("{}=http://127.0.0.1:{}", it.name, it.peer_port));
+    let shorter = format!("--initial-cluster={}", Vec::from_iter(shorter).join(","));
+    cluster.members[0].arguments.push(shorter);
+    cluster.members[1].start();
+    expect_refusal(&mut cluster.members[0], "a longer --initial-cluster").await;
+}
+
+#[tokio::test]
 async fn an_interrupted_restore_continues() {
     let ((source, _), own) = (source().await, Archive::new());
     let mut cluster = plan(2, &own, &["--initial-restore-from", &source.location]);
