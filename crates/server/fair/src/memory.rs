@@ -22,6 +22,8 @@ pub static LONG_EVENTS: Share = Share::new("long_events", 128 << 20, 1);
 pub static HTTP_STREAMS: Share = Share::new("http_streams", 1024 << 20, 2);
 /// Long bodies over HTTP/1 wait for this. Their memory is in the following shares.
 pub static HTTP_UPLOADS: Share = Share::new("http_uploads", 192 << 20, 1);
+/// Connections over HTTP/1 that have used the gateway. Like other connections, they come on top of the shares.
+pub static GATEWAY_CONNECTIONS: Share = Share::new("gateway_connections", usize::MAX / 2, 32);
 /// Requests at the JSON gateway that are being received or served.
 pub static GATEWAY_REQUESTS: Share = Share::new("gateway_requests", 256 << 20, 2);
 /// Long lines of the gateway that are being built or sent.
@@ -33,7 +35,7 @@ pub static CONSOLE_REQUESTS: Share = Share::new("console_requests", 64 << 20, 1)
 /// Entries of the log. Their queues refer to the same buffers, and [shrink together](Share::scale).
 pub static ENTRIES: Share = Share::new("entries", 256 << 20, 8);
 
-static TABLE: [&Share; 13] = [
+static TABLE: [&Share; 14] = [
     &CALLS,
     &UPLOADS,
     &RESPONSES,
@@ -44,6 +46,7 @@ static TABLE: [&Share; 13] = [
     &HTTP_STREAMS,
     &GATEWAY_REQUESTS,
     &GATEWAY_LINES,
+    &GATEWAY_CONNECTIONS,
     &V2_REQUESTS,
     &CONSOLE_REQUESTS,
     &ENTRIES,
@@ -53,7 +56,7 @@ static TABLE: [&Share; 13] = [
 const PARTS: u64 = 64;
 /// A lower limit counts as this one. The queues of entries must hold a whole message.
 const LIMIT_BYTES_MIN: u64 = 128 << 20;
-/// The limit allows one client connection for so many bytes. One with a watch at the gateway takes nearly that.
+/// The limit allows one client connection for so many bytes. One with unread responses takes nearly that.
 const CONNECTION_BYTES: u64 = 100 << 10;
 /// No share shrinks below this multiple of the largest request, which can be four times as long in JSON.
 const REQUESTS_MIN: usize = 6;
@@ -162,7 +165,7 @@ mod tests {
     fn the_shares_leave_a_quarter_of_the_limit() {
         for mib in [512, 1_024, 4_096] {
             let sum: usize = TABLE.into_iter().chain([&UPLOADS]).map(|share| share.bytes_at(size(mib))).sum();
-            let sum = sum - HTTP_UPLOADS.bytes_at(size(mib));
+            let sum = sum - HTTP_UPLOADS.bytes_at(size(mib)) - GATEWAY_CONNECTIONS.bytes_at(size(mib));
             assert!(sum as u64 <= (mib << 20) / 4 * 3, "{sum} bytes of {mib} MiB");
         }
     }

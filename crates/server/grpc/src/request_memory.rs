@@ -87,6 +87,8 @@ pub struct Account {
     last_grant: Arc<Mutex<Instant>>,
     /// Runs while messages are incomplete and none is granted or completed.
     stall: Option<Pin<Box<Sleep>>>,
+    /// `partial_bytes` when that timer last expired.
+    stalled_bytes: usize,
 }
 
 impl Account {
@@ -104,6 +106,7 @@ impl Account {
             messages: BTreeMap::new(),
             last_grant: Arc::new(Mutex::new(Instant::now())),
             stall: None,
+            stalled_bytes: 0,
         }
     }
 
@@ -203,14 +206,17 @@ impl Account {
     }
 
     /// A client that sends slowly would block others with memory that it does not use yet. Its messages lose their
-    /// grants, and count only with what has arrived. They keep them if they might then be refused.
+    /// grants, and count only with what has arrived. Those that still grow keep them if they might be refused.
     pub fn release_stalled(&mut self, context: &mut Context<'_>) {
         while self.partial_bytes > 0
             && self.stall.get_or_insert_with(|| Box::pin(sleep(STALLED_AFTER))).as_mut().poll(context).is_ready()
         {
             self.stall = None;
-            let has_space = self.limits.calls.scheduler().used() < self.limits.calls.bytes() / 2;
-            for message in self.messages.values_mut().filter(|message| has_space && message.partial > 0) {
+            let has_space = self.limits.calls.scheduler().used() < self.limits.calls.bytes() / 4 * 3;
+            let has_stopped = std::mem::replace(&mut self.stalled_bytes, self.partial_bytes) == self.partial_bytes;
+            for message in
+                self.messages.values_mut().filter(|message| (has_space || has_stopped) && message.partial > 0)
+            {
                 if let Admission::Passed(grant) = &mut message.admission
                     && grant.take_if(|grant| grant.delays_others()).is_some()
                 {

@@ -37,7 +37,7 @@ type WatchId = i64;
 const NO_WATCHER: WatchId = -1;
 /// The memory of all watchers, without the reserve. One stream may use half of it.
 const WATCHERS_BYTES_MAX: usize = 256 << 20;
-static WATCHERS: Share = Share::new("proxy_watchers", WATCHERS_BYTES_MAX / 4 * 5, 16).with_reserve(5, 64 << 10);
+static WATCHERS: Share = Share::new("proxy_watchers", WATCHERS_BYTES_MAX / 4 * 5, 16).with_reserve(5, 1 << 20);
 /// The approximate memory of a watcher with its own feed, without its keys.
 const WATCHER_BYTES: usize = 512;
 

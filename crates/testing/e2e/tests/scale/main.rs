@@ -13,6 +13,7 @@ mod slow;
 mod archive;
 mod catch_up;
 mod full_range;
+mod gateway_connections;
 mod healing;
 mod keys;
 mod large_responses;
