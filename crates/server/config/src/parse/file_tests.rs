@@ -467,6 +467,7 @@ fn sample(flag: &Flag) -> &'static str {
         ("log-outputs", _) => "stdout",
         ("cert-file" | "peer-cert-file", _) => "certificate",
         ("key-file" | "peer-key-file", _) => "key",
+        ("memory-limit-bytes", _) => "536870912",
         ("election-timeout", _) => "700",
         ("cipher-suites", _) => "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         ("auto-compaction-retention", _) => "7",
@@ -493,7 +494,10 @@ fn companions(flag: &Flag) -> &'static [&'static str] {
         "peer-issuer-file" => &["peer-cert-file", "peer-key-file"],
         "initial-auth" => &["client-cert-auth"],
         "audit-read-prefixes" => &["audit-log"],
-        "archive-args" => &["archive-location"],
+        "archive-args" | "archive-exclusive" => &["archive-location"],
+        name if name.starts_with("initial-restore-") => {
+            &["initial-restore-from", "archive-location", "strict-first-start", "auto-rejoin", "auto-promote-learners"]
+        }
         name if name.starts_with("discovery-") => {
             &["discovery-token", "discovery-endpoints", "discovery-cert", "discovery-key"]
         }
