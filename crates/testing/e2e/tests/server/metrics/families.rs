@@ -126,10 +126,12 @@ async fn etcds_families_exist_or_are_listed_as_absent() {
             "quorate_archiver_failing",
             "quorate_build_info",
             "quorate_delayed_requests_total",
+            "quorate_index_memory_bytes",
             "quorate_last_repair_timestamp_seconds",
             "quorate_leader_transfers_total",
             "quorate_log_lines_dropped_total",
             "quorate_member_stalled",
+            "quorate_memory_limit_bytes",
             "quorate_peer_other_histories",
             "quorate_recorded_repairs"
         ],
