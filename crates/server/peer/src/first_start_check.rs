@@ -21,7 +21,7 @@ use member::ids::MemberId;
 use std::sync::{Arc, Weak};
 
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
-    if !transport.sender_filter.accepts(remote.id) {
+    if transport.sender_filter.is_enabled() {
         transport.spawn(remote, run(Arc::downgrade(transport), remote.clone()));
     }
 }
@@ -37,23 +37,26 @@ pub(super) fn note_request(transport: &Transport, from: MemberId, headers: &Head
     }
 }
 
-/// Retries until the peer is accepted or the check has ended.
+/// Asks the peer whenever it is not accepted, until the check has ended.
+///
+/// An acceptance is not final. Another peer that replays old entries can list voters that will never answer, and only a
+/// current answer then helps.
 async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
     // Whether the last answer has not sufficed, and one that a quorum stands behind would.
     let mut may_have_quorum = false;
     loop {
         let Some(transport) = transport.upgrade() else { return };
-        if transport.sender_filter.accepts(remote.id) {
+        if !transport.sender_filter.is_enabled() {
             return;
         }
         let announced = transport.sender_filter.next_announced(remote.id);
         let (me, is_announced) = (transport.identity.member_id, announced.is_some());
-        if let Some(url) = announced.or_else(|| remote.url()) {
+        if let Some(url) = announced.or_else(|| remote.url()).filter(|_| !transport.sender_filter.accepts(remote.id)) {
             let read = tokio::time::timeout(transport.timeouts.dial, hashes::read_linearizably(&transport, &remote));
             let is_current = std::mem::take(&mut may_have_quorum) && !is_announced && read.await == Ok(true);
             match crate::membership::fetch_cluster(&transport.dialer, &url, transport.timeouts.dial).await {
                 // The check has ended meanwhile, so the list may already reflect the current run.
-                _ if transport.sender_filter.accepts(remote.id) => return,
+                _ if transport.sender_filter.accepts(remote.id) => {}
                 // A peer without --initial-advertise-peer-urls announces localhost, which may be this member.
                 Ok(cluster) if is_announced && cluster.card.as_ref().is_some_and(|card| card.id == me) => {}
                 Ok(mut cluster) if cluster.id == transport.identity.cluster_id => {

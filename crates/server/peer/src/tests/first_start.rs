@@ -55,3 +55,19 @@ async fn a_restored_member_hears_a_peer_that_has_moved() {
         .await;
     }
 }
+
+#[tokio::test]
+async fn a_peer_is_asked_again_when_its_answer_no_longer_suffices() {
+    let (voter, two) = (node(HAS_RUN).await, node(ADDED).await);
+    let filter = &two.peers.transport.sender_filter;
+    filter.begin(Check::of_strict_join());
+    let listed = [HAS_RUN, ADDED].map(|id| store::roster::Member { id: MemberId(id), ..Default::default() });
+    filter.record(MemberId(HAS_RUN), MemberId(ADDED), &listed, None, false);
+    two.set_peers(&[&voter]);
+    for _ in 0..2 {
+        assert!(filter.accepts(MemberId(HAS_RUN)));
+        filter.record(MemberId(HAS_RUN), MemberId(ADDED), &[], None, false);
+        assert!(!filter.accepts(MemberId(HAS_RUN)));
+        until("the peer is checked again", async || filter.accepts(MemberId(HAS_RUN)).then_some(())).await;
+    }
+}
