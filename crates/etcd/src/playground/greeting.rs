@@ -30,17 +30,17 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
     });
     let last = format!("{etcdctl} --endpoints {}", endpoints[count - 1]);
     let data = &members[count - 1].data;
-    // The playground ends with its last member.
+    let data = shell_word(&std::path::absolute(data).as_ref().unwrap_or(data).to_string_lossy());
+    // The playground ends with its last member. `rm` is repeated, because it fails if the member creates a file meanwhile.
     let failure = match count {
         1 => String::new(),
         _ => format!(
             "Kill a member with kill -9 and its pid: the others keep running. If it was the leader, a remaining majority\n\
              elects a new one at once. kill -USR1 {} restarts the killed member.\n\n\
              Or delete the data of a running member. It restarts, and within seconds it rejoins with a new id and all keys:\n\n\
-             \x20 rm -rf {}\n\
+             \x20 rm -rf {data} 2>/dev/null || rm -rf {data}\n\
              \x20 {etcdctl} member list\n\n",
             std::process::id(),
-            shell_word(&std::path::absolute(data).as_ref().unwrap_or(data).to_string_lossy())
         ),
     };
     format!(
