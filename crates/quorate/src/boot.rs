@@ -96,7 +96,10 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk, role) };
     let first_start =
         marked.and_then(|()| first_start::check(&disk, plan.identity.member_id, config.strict_first_start));
-    let first_start = first_start.map_err(|fault| unwritable(config, fault))?;
+    let mut first_start = first_start.map_err(|fault| unwritable(config, fault))?;
+    if let Some(check) = first_start.as_mut().filter(|_| initial_restore::is_left_to_first(config)) {
+        check.expect_restore();
+    }
     if plan.is_initialized {
         writable::check_directories(config, &disk, first_start.is_some())?;
     }

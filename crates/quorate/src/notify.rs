@@ -14,7 +14,7 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 
 /// How often [`keep_extending_start`] asks for more time, and for how much. The last request covers opening the data.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(10);
-const EXTENSION: Duration = Duration::from_secs(300);
+pub const EXTENSION: Duration = Duration::from_secs(300);
 
 /// Whether a status was sent. systemd shows it until it is replaced.
 static HAS_STATUS: AtomicBool = AtomicBool::new(false);

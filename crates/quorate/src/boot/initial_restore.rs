@@ -5,8 +5,8 @@
 //!
 //! Invariants:
 //!
-//! - The first member never begins an empty cluster, so the others cannot either.
-//! - It restores only after all others have answered that they are empty.
+//! - No member with the flag begins an empty cluster, or votes in one that has not begun.
+//! - The first member restores only after all others have answered that they are empty.
 //! - It serves only after the restore is recorded outside the data directories.
 //! - No member serves until all vote.
 
@@ -33,8 +33,6 @@ use telemetry::logging::throttle::Throttle;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the same reason for waiting is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
-/// The time that the service manager is asked to allow for a restore.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// The state with which a cluster begins.
 pub struct Backup {
@@ -47,6 +45,11 @@ pub struct Backup {
 /// The initial members, if this one is the first.
 fn cluster_of_first(config: &Config) -> Option<InitialCluster> {
     config.join_cluster().ok().filter(|cluster| cluster.members.keys().next() == Some(&config.name))
+}
+
+/// Whether another member is expected to restore.
+pub fn is_left_to_first(config: &Config) -> bool {
+    config.initial_restore.is_some() && cluster_of_first(config).is_none()
 }
 
 /// Like [`identity::plan`], but awaits `backup` and restores it instead of beginning an empty cluster. The wait for the
@@ -73,28 +76,20 @@ pub async fn plan(
             let reason = "this member has started without the flag: omit it, or delete the data of all members";
             return Err(refusal(reason.to_owned()));
         }
-        let Some(reason) = obstacle(survey) else { break };
+        let Some(reason) = survey.possible_data() else { break };
         if warnings.due(&reason, Instant::now()).is_some() {
             tracing::warn!(reason, "waiting to restore until all other members have answered that they are empty");
         }
-        notify::extend_start(RESTORE_TIMEOUT, &format!("waiting to restore: {reason}"));
+        notify::extend_start(notify::EXTENSION, &format!("waiting to restore: {reason}"));
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
     let learners = cluster.members.len() - 1;
     if config.max_learners < learners {
         return Err(refusal(format!("all members need --max-learners={learners} or more")));
     }
-    notify::extend_start(RESTORE_TIMEOUT, "restoring");
+    let _extending = notify::keep_extending_start("restoring");
     restore(config, &cluster, &backup.await.map_err(refusal)?).map_err(|error| refusal(error.to_string()))?;
     identity::plan(config, dialer, None).await
-}
-
-/// Why some peer may have data. One that has not loaded its members yet looks empty too.
-fn obstacle(Survey { lists, failures }: Survey) -> Option<String> {
-    let is_empty =
-        |list: &peer::Cluster| !list.members.is_empty() && list.card.as_ref().is_some_and(|it| it.lineage.is_blank());
-    let with_data = lists.iter().filter(|(_, list)| !is_empty(list)).map(|(url, _)| format!("{url}: it may have data"));
-    with_data.chain(failures).next()
 }
 
 fn restore(config: &Config, cluster: &InitialCluster, backup: &Backup) -> Result<(), offline::Error> {

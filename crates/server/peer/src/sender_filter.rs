@@ -104,7 +104,14 @@ impl SenderFilter {
         });
         let failure = restored.or_else(|| self.state.lock().failures.get(&id).cloned());
         let others = || "its messages are ignored until all initial members have answered".to_owned();
-        failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
+        let no_restore = || {
+            "its messages are ignored, because an empty cluster would begin: give --initial-restore-from to all members, \
+             or to none"
+                .to_owned()
+        };
+        let awaits_restore = self.state.lock().check.as_ref().is_some_and(Check::awaits_restore);
+        let reason = failure.or_else(|| (!self.awaited().is_empty()).then(others));
+        reason.or_else(|| awaits_restore.then(no_restore)).filter(|_| !self.accepts(id))
     }
 
     pub fn record(&self, id: MemberId, me: MemberId, listed: &[Member], card: Option<&Card>, is_current: bool) {

@@ -58,6 +58,8 @@ pub struct Check {
     needs: Needs,
     /// Whether this member begins an empty cluster.
     is_founder: bool,
+    /// Whether this founder expects that another member restores a backup.
+    awaits_restore: bool,
     /// In a strict join, the other voters that the lists of the peers name.
     voters: Option<BTreeSet<MemberId>>,
     answers: BTreeMap<MemberId, Answer>,
@@ -68,7 +70,14 @@ pub struct Check {
 impl Check {
     /// The check of a member that joins.
     pub fn new(needs: Needs) -> Check {
-        Check { needs, is_founder: false, voters: None, answers: BTreeMap::new(), is_confirmed: None }
+        Check {
+            needs,
+            is_founder: false,
+            awaits_restore: false,
+            voters: None,
+            answers: BTreeMap::new(),
+            is_confirmed: None,
+        }
     }
 
     /// The check of a member that begins an empty cluster.
@@ -80,6 +89,16 @@ impl Check {
     /// first run, so all voters must answer then.
     pub fn of_strict_join() -> Check {
         Check { voters: Some(BTreeSet::new()), ..Check::new(Needs::AllPeers) }
+    }
+
+    /// Keeps a founder from helping an empty cluster to begin. It still enters one that has a quorum without it.
+    pub fn expect_restore(&mut self) {
+        self.awaits_restore = self.is_founder;
+    }
+
+    /// Whether [`Check::expect_restore`] holds this member back.
+    pub fn awaits_restore(&self) -> bool {
+        self.awaits_restore
     }
 
     /// Notes the list and the card of a peer. A joining member that has restarted knows the other members only from
@@ -132,7 +151,7 @@ impl Check {
             // not help a founder beside a restored peer: it would take that peer's entries without having the backup.
             Some(Answer::NeverRan { is_current: true, is_restored }) if !(self.is_founder && *is_restored) => true,
             // The empty members could otherwise form a majority, and begin a cluster without the backup.
-            _ if self.restored_peer().is_some() => false,
+            _ if self.awaits_restore || self.restored_peer().is_some() => false,
             Some(_) => self.awaited(peers).is_empty(),
             None => false,
         }

@@ -61,6 +61,12 @@ impl Survey {
         self.lists.iter().all(|(_, list)| is_blank(list))
     }
 
+    /// Why some peer may have data. One that has not loaded its members yet looks blank too.
+    pub fn possible_data(self) -> Option<String> {
+        let doubtful = self.lists.iter().filter(|(_, list)| list.members.is_empty() || !is_blank(list));
+        doubtful.map(|(url, _)| format!("{url}: it may have data")).chain(self.failures).next()
+    }
+
     /// The members in all lists.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.lists.iter().flat_map(|(_, list)| &list.members)

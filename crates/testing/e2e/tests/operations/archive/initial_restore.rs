@@ -101,6 +101,21 @@ async fn the_first_member_exits_if_the_list_has_grown() {
 }
 
 #[tokio::test]
+async fn no_empty_cluster_begins_if_the_first_member_lacks_the_flag() {
+    let ((source, _), own) = (source().await, Archive::new());
+    let (mut cluster, flag) = (plan(3, &own, &[]), ["--initial-restore-from", &source.location]);
+    for member in &mut cluster.members[1..] {
+        member.flags(&flag);
+    }
+    cluster.start_all();
+    cluster.members[1].logged("give --initial-restore-from to all members").await;
+    wipe(&mut cluster.members[0]);
+    cluster.members[0].flags(&flag);
+    cluster.start_all();
+    expect_value(&cluster, "newest").await;
+}
+
+#[tokio::test]
 async fn an_interrupted_restore_continues() {
     let ((source, _), own) = (source().await, Archive::new());
     let mut cluster = plan(2, &own, &["--initial-restore-from", &source.location]);
