@@ -1,7 +1,7 @@
 //! Writes rows as a snapshot file, compacted and with the leases that its keys need.
 //!
 //! No server takes part, so no lease can expire and no write can be refused on the way. The first pass over the rows
-//! holds every key in memory, but no value.
+//! holds the keys of the result in memory, but no value.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +67,10 @@ impl Layout {
                 newest.insert(row.key[..].into(), entry);
                 continue;
             };
+            if !is_kept {
+                // Millions of keys can have come and gone since the snapshot.
+                newest.remove(&row.key[..]);
+            }
             slots[slot].is_kept &= main > compacted;
             detached.extend(Some(lease).filter(|lease| *lease != 0 && main > rows.revision));
         }
