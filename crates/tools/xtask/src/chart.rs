@@ -28,9 +28,17 @@ const PLAIN_HEADER: &str = "\
 pub fn lint() -> Result<()> {
     shell::run(helm(&["lint", "--strict", "--quiet", CHART])?)?;
     shell::run(helm(&["lint", "--strict", "--quiet", CHART, ALL_FEATURES])?)?;
-    for (location, is_shared) in [("/backup/a", true), ("/backups", false), ("/var/lib/etcd/a", false)] {
-        let rendered = helm(&["template", CHART, &format!("{BACKUP_VOLUME},backup.location={location}")])?.output()?;
-        ensure!(rendered.status.success() == is_shared, "the chart misjudges {location} as backup.location");
+    for (values, is_safe) in [
+        ("backup.location=/backup/a", true),
+        ("backup.location=/backups", false),
+        ("backup.location=/var/lib/etcd/a", false),
+        ("backup.location=/backup/a,extraVolumeMounts[0].subPathExpr=$(POD_NAME)", false),
+        ("backup.location=/backup/a,extraVolumes[0].nfs=null,extraVolumes[0].hostPath.path=/", false),
+        ("extraEnvVars[0].name=ETCD_FORCE_NEW_CLUSTER", false),
+        ("extraEnvVars[0].name=ETCD_FORCE_NEW_CLUSTER,replicaCount=1", true),
+    ] {
+        let rendered = helm(&["template", CHART, &format!("{BACKUP_VOLUME},{values}")])?.output()?;
+        ensure!(rendered.status.success() == is_safe, "the chart misjudges {values}");
     }
     for (path, content) in derived()? {
         ensure!(fs::read_to_string(shell::root().join(path))? == content, "{path} is out of date; run `cargo x chart`");

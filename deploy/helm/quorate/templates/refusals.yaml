@@ -10,12 +10,12 @@
 {{- $isShared := not (hasPrefix "/" ($location | default "")) }}
 {{- range $mount := $.Values.extraVolumeMounts }}
 {{- range $.Values.extraVolumes }}
-{{- $lasts := and (eq .name $mount.name) (not (hasKey . "emptyDir")) (not (hasKey . "ephemeral")) }}
+{{- $lasts := and (eq .name $mount.name) (or .persistentVolumeClaim .nfs .csi) (not $mount.subPathExpr) }}
 {{- $isShared = or $isShared (and $lasts (hasPrefix (print (clean $mount.mountPath) "/") (print (clean $location) "/"))) }}
 {{- end }}
 {{- end }}
 {{- if not $isShared }}
-{{- fail (printf "a directory as %s.location must be on a shared volume of extraVolumes and extraVolumeMounts" $name) }}
+{{- fail (printf "a directory as %s.location must be on a shared volume of extraVolumes and extraVolumeMounts: a persistentVolumeClaim, nfs or csi, without subPathExpr" $name) }}
 {{- end }}
 {{- end }}
 {{- with $restore.location }}
@@ -34,6 +34,9 @@
 {{- end }}
 {{- end }}
 {{- range .Values.extraEnvVars }}
+{{- if and (eq .name "ETCD_FORCE_NEW_CLUSTER") (gt (int $.Values.replicaCount) 1) }}
+{{- fail "remove ETCD_FORCE_NEW_CLUSTER from extraEnvVars, because each pod would become a cluster of its own; after a lost majority, use restore.location" }}
+{{- end }}
 {{- if regexMatch "^ETCD_(NAME|DATA_DIR|.*_URLS|INITIAL_CLUSTER|AUTO_COMPACTION_RETENTION|AUTO_REJOIN|.*_LEARNERS|REMOVAL_DELAY|STRICT_FIRST_START)$" .name }}
 {{- fail (printf "remove %s from extraEnvVars, because the chart sets it" .name) }}
 {{- end }}

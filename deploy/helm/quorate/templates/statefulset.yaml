@@ -121,6 +121,10 @@ spec:
             - { name: ETCD_AUTO_PROMOTE_LEARNERS, value: "true" }
             # Two readiness probes must fail before the Service drops a member.
             - { name: ETCD_REMOVAL_DELAY, value: 13s }
+            {{- if not (contains "ETCD_FORCE_NEW_CLUSTER" (toJson .Values.extraEnvVars)) }}
+            # From the ConfigMap, this option would reach all pods, and make each a cluster of its own.
+            - { name: ETCD_FORCE_NEW_CLUSTER, value: "false" }
+            {{- end }}
             {{- end }}
             {{- if .Values.tls.enabled }}
             - { name: ETCDCTL_ENDPOINTS, value: "https://$(POD_NAME).$(DOMAIN):2379" }
@@ -140,7 +144,8 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 10
             # A repair of damaged data precedes the first response, and a restart would begin it again.
-            failureThreshold: 900
+            {{- /* So does a restore, which downloads the archive. It gets a day. */}}
+            failureThreshold: {{ if $restore.location }}43200{{ else }}900{{ end }}
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 10
