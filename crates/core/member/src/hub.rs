@@ -76,7 +76,8 @@ pub struct Settings {
     pub inline_bytes: usize,
     /// Events of one revision in such a response: see [`limits::WATCH_INLINE_EVENTS_MAX`].
     pub inline_events: usize,
-    /// Event bytes in flight to all streams: see [`limits::WATCH_TOTAL_BYTES_MAX`].
+    /// Event bytes in flight to all streams, beyond which each is limited to [`limits::WATCH_SHARE_BYTES`]. The host sets
+    /// it from its memory.
     pub total_bytes: usize,
 }
 
@@ -90,7 +91,7 @@ impl Settings {
             catch_up_bytes: limits::WATCH_CATCH_UP_BYTES,
             inline_bytes: limits::WATCH_INLINE_BYTES_MAX,
             inline_events: limits::WATCH_INLINE_EVENTS_MAX,
-            total_bytes: limits::WATCH_TOTAL_BYTES_MAX,
+            total_bytes: usize::MAX,
         }
     }
 }

@@ -93,9 +93,6 @@ pub const WATCH_INLINE_EVENTS_MAX: usize = 1_024;
 /// Event bytes up to which the revisions of a batched stream share a response.
 pub const WATCH_BATCH_BYTES_MAX: usize = 256 << 10;
 
-/// Event bytes in flight to all watch streams, beyond which each stream is limited to [`WATCH_SHARE_BYTES`].
-pub const WATCH_TOTAL_BYTES_MAX: usize = 32 << 20;
-
 /// Event bytes that a stream may have in memory regardless of other streams.
 pub const WATCH_SHARE_BYTES: usize = 128 << 10;
 

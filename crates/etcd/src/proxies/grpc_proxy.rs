@@ -135,7 +135,7 @@ pub async fn run(matches: &ArgMatches, mut signals: Signals) -> Result<SignalKin
     }
 
     let edge = Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?;
-    tokio::spawn(descriptors::divide(usize::MAX));
+    tokio::spawn(descriptors::divide(|_| usize::MAX));
     let proxy = Arc::new(Proxy::new(client, settings));
     let (stop, stopped) = watch::channel(false);
     signals.enable_graceful_shutdown();

@@ -21,6 +21,11 @@ pub fn divide_memory(config: &Config) {
     }
 }
 
+/// The most client connections that the memory allows, if `open` are open.
+pub fn connections_max(open: usize) -> usize {
+    Size::current().connections_max(open, || os::usage().anonymous_bytes.map_or(u64::MAX, |bytes| bytes as u64))
+}
+
 /// The configuration of Core and raft. One tick is one heartbeat interval.
 pub fn core_config(config: &Config, identity: Identity, request_timeout: Duration, seed: u64) -> member::core::Config {
     let election_ticks = config.election_ticks() as u32;

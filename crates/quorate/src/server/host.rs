@@ -69,7 +69,7 @@ pub trait Host: Send + Sync {
 
     /// Limits the connections, before the first one is accepted.
     fn limit_connections(&self) {
-        spawn(descriptors::divide(fair::memory::Size::current().connections_max()));
+        spawn(descriptors::divide(crate::boot::tuning::connections_max));
     }
 
     /// Starts the tasks that may change keys, members and alarms.

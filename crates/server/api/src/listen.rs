@@ -1,6 +1,7 @@
 //! Client listeners. One port serves HTTP/2 (gRPC) and HTTP/1, with or without TLS.
 
 mod pages;
+mod uploads;
 
 use crate::client::Client;
 use crate::http::{Listener, serve_non_grpc};

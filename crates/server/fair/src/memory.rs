@@ -20,10 +20,10 @@ pub static EVENTS: Share = Share::new("events", 32 << 20, 1);
 pub static LONG_EVENTS: Share = Share::new("long_events", 128 << 20, 1);
 /// Other requests over HTTP/2. Each takes much more than a call, and they must not displace calls.
 pub static HTTP_STREAMS: Share = Share::new("http_streams", 1024 << 20, 2);
-/// Long bodies over HTTP/1 wait for this. Their memory is in the following shares.
-pub static HTTP_UPLOADS: Share = Share::new("http_uploads", 192 << 20, 1);
-/// Connections over HTTP/1 that have used the gateway. Like other connections, they come on top of the shares.
-pub static GATEWAY_CONNECTIONS: Share = Share::new("gateway_connections", usize::MAX / 2, 32);
+/// Long bodies over HTTP/1 wait for twice their length of this. Their memory is in the following shares.
+pub static HTTP_UPLOADS: Share = Share::new("http_uploads", 256 << 20, 2);
+/// Connections from the gateway to the services. Like other connections, they come on top of the shares.
+pub static GATEWAY_CONNECTIONS: Share = Share::new("gateway_connections", UNLIMITED, 32);
 /// Requests at the JSON gateway that are being received or served.
 pub static GATEWAY_REQUESTS: Share = Share::new("gateway_requests", 256 << 20, 2);
 /// Long lines of the gateway that are being built or sent.
@@ -52,11 +52,13 @@ static TABLE: [&Share; 14] = [
     &ENTRIES,
 ];
 
+/// A size that is never reached, and leaves space for sums.
+const UNLIMITED: usize = usize::MAX / 2;
 /// The table gives each share so many parts of the limit.
 const PARTS: u64 = 64;
 /// A lower limit counts as this one. The queues of entries must hold a whole message.
-const LIMIT_BYTES_MIN: u64 = 128 << 20;
-/// The limit allows one client connection for so many bytes. One with unread responses takes nearly that.
+pub const LIMIT_BYTES_MIN: u64 = 128 << 20;
+/// The memory of a client connection with unread responses. An idle one takes a fifth.
 const CONNECTION_BYTES: u64 = 100 << 10;
 /// No share shrinks below this multiple of the largest request, which can be four times as long in JSON.
 const REQUESTS_MIN: usize = 6;
@@ -80,9 +82,14 @@ impl Size {
         *SIZE.get_or_init(|| self)
     }
 
-    /// The most client connections. Each has buffers and exemptions that are in no share.
-    pub fn connections_max(self) -> usize {
-        self.limit_bytes.and_then(|limit| usize::try_from(limit / CONNECTION_BYTES).ok()).unwrap_or(usize::MAX)
+    /// The most client connections, if `open` are open and the process takes `used_bytes`.
+    ///
+    /// Each has buffers and exemptions that are in no share. Most need far less than the worst case, so further ones are
+    /// accepted while a quarter of the limit stays free. No open one has to close.
+    pub fn connections_max(self, open: usize, used_bytes: impl FnOnce() -> u64) -> usize {
+        let Some(limit) = self.limit_bytes else { return usize::MAX };
+        let fitting = |bytes: u64| usize::try_from(bytes / CONNECTION_BYTES).unwrap_or(usize::MAX);
+        fitting(limit).max(open.saturating_add(fitting((limit / 4 * 3).saturating_sub(used_bytes()))))
     }
 
     /// The size that is in effect.
@@ -142,10 +149,20 @@ impl Share {
         self.scheduler.get_or_init(|| Scheduler::new(self.name, self.limits()))
     }
 
+    /// Whether more than a quarter is in use. From then on, its memory should go only to work that is under way.
+    pub fn is_crowded(&self) -> bool {
+        self.scheduler().used() > self.bytes() / 4
+    }
+
     /// A holding of zero bytes for [the current flow](Flow::current), which can always have [`crate::EXEMPT_BYTES`].
     pub fn holding(&self) -> Holding {
         self.scheduler().holding(Flow::current()).with_exemption()
     }
+}
+
+/// The part of [`CALLS`] from which unread responses begin to displace calls.
+pub fn unread_bytes_max() -> usize {
+    CALLS.bytes() / 8
 }
 
 /// The requests that wait for a share, or were recently refused one.
@@ -168,6 +185,25 @@ mod tests {
             let sum = sum - HTTP_UPLOADS.bytes_at(size(mib)) - GATEWAY_CONNECTIONS.bytes_at(size(mib));
             assert!(sum as u64 <= (mib << 20) / 4 * 3, "{sum} bytes of {mib} MiB");
         }
+    }
+
+    #[test]
+    fn the_manual_has_the_sizes_of_all_shares() {
+        let page = std::fs::read_to_string("../../../docs/reference/memory.md").unwrap().replace(',', "");
+        for share in TABLE {
+            let row = page.lines().find(|line| line.starts_with(&format!("| `{}` |", share.name))).expect(share.name);
+            let sizes = [size(512), Size::default()].map(|size| match share.bytes_at(size) {
+                UNLIMITED => "unlimited".to_owned(),
+                bytes => format!("{} MiB", bytes >> 20),
+            });
+            assert!(row.contains(&format!("| {} |", sizes.join(" | "))), "{row}: expected {sizes:?}");
+        }
+    }
+
+    #[test]
+    fn connections_above_the_worst_case_need_free_memory() {
+        let most = |(open, used_mib): (usize, u64)| size(1_000).connections_max(open, || used_mib << 20);
+        assert_eq!([(0, 999), (20_000, 650), (20_000, 999)].map(most), [10_240, 21_024, 20_000]);
     }
 
     #[test]

@@ -29,8 +29,9 @@ mod websocket;
 use bytes::Bytes;
 use encode::{BUFFERED_BYTES_MAX, encode};
 use exchange::{Exchange, Progress, Requests};
-use failure::{Failure, INTERNAL, NOT_FOUND, UNAVAILABLE, UNIMPLEMENTED};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use failure::{Failure, INTERNAL, NOT_FOUND, RESOURCE_EXHAUSTED, UNAVAILABLE, UNIMPLEMENTED};
+use fair::memory::GATEWAY_CONNECTIONS;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use h2::client::{Builder, SendRequest};
 use http::{Method as HttpMethod, Request, Response};
 use http_body_util::{BodyExt, StreamBody};
@@ -61,6 +62,8 @@ const WINDOW_BYTES: u32 = 1024 * 1024;
 /// The allowed size ratio of JSON to protobuf. JSON is typically a third longer, and more if the message has many small
 /// fields.
 const JSON_FACTOR: usize = 4;
+/// The approximate memory of a connection to the services, with a response that the client has not read.
+const CONNECTION_BYTES: usize = 128 << 10;
 
 /// The gateway of one HTTP connection. Clones share their state.
 #[derive(Clone)]
@@ -68,7 +71,7 @@ pub struct Gateway(Arc<Inner>);
 
 struct Inner {
     connect: Box<dyn Fn() -> DuplexStream + Send + Sync>,
-    /// Opened by the first call.
+    /// Opened by the first call, and kept if memory allows.
     connection: Mutex<Option<SendRequest<Bytes>>>,
     json_bytes_max: usize,
     log: Log,
@@ -143,17 +146,24 @@ impl Gateway {
         {
             return Ok(cached.insert(ready).clone());
         }
+        let mut memory = GATEWAY_CONNECTIONS.holding();
+        if !memory.try_set(CONNECTION_BYTES) {
+            let text = "too many open requests at the gateway for this member's memory limit; try again later";
+            return Err(Failure::new(RESOURCE_EXHAUSTED, text));
+        }
         let mut builder = Builder::new();
         builder.initial_window_size(CALL_WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
         let opened = async {
             let (requests, connection) = builder.handshake((self.0.connect)()).await?;
             // The task ends when the last handle is dropped.
-            tokio::spawn(connection);
+            tokio::spawn(connection.map(|_ended| drop(memory)));
             requests.ready().await
         };
         let opened = opened.await;
         let ready = opened.map_err(|error| Failure::new(UNAVAILABLE, format!("cannot reach the services: {error}")))?;
-        Ok(cached.insert(ready).clone())
+        // Idle clients would otherwise fill the share, and lock out all new ones.
+        *cached = (!GATEWAY_CONNECTIONS.is_crowded()).then(|| ready.clone());
+        Ok(ready)
     }
 }
 

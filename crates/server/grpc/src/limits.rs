@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use fair::memory::{CALLS, Share, UPLOADS};
+use fair::memory::{CALLS, Share, UPLOADS, unread_bytes_max};
 
 /// The limits and timeouts for clients.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +47,7 @@ impl Default for Limits {
             keepalive_timeout: Duration::from_secs(20),
             handshake_timeout: Duration::from_secs(30),
             stop_timeout: Duration::from_secs(2),
-            unsent_bytes_max: CALLS.bytes() / 8,
+            unsent_bytes_max: unread_bytes_max(),
             partial_bytes_max: 256 * 1024 * 1024,
             calls: &CALLS,
             uploads: &UPLOADS,

@@ -76,8 +76,9 @@ pub fn check_limit(quota_bytes: u64) -> Result<(), LimitTooLow> {
     Ok(())
 }
 
-/// Sets the capacities of the connection pools, with at most `clients_max` clients. The returned future keeps them up to date.
-pub fn divide(clients_max: usize) -> impl Future<Output = ()> {
+/// Sets the capacities of the connection pools. The returned future keeps them up to date. `clients_max` gets the number
+/// of open client connections, and returns a further limit for them.
+pub fn divide(clients_max: fn(usize) -> usize) -> impl Future<Output = ()> {
     let mut warnings = Throttle::new(WARNING_INTERVAL);
     // The estimate applies if the system does not tell the number.
     let mut own = os::open_files_limit() / 4;
@@ -88,8 +89,9 @@ pub fn divide(clients_max: usize) -> impl Future<Output = ()> {
         let Shares { spare, peers, metrics, clients } = Shares::of(limit, own);
         // Files that are open only briefly should not close connections.
         let tolerance = spare / 4;
-        let closed =
-            PEERS.resize(peers, 0) + METRICS.resize(metrics, 0) + CLIENTS.resize(clients.min(clients_max), tolerance);
+        let closed = PEERS.resize(peers, 0)
+            + METRICS.resize(metrics, 0)
+            + CLIENTS.resize(clients.min(clients_max(CLIENTS.open())), tolerance);
         if (closed > 0 || clients == CLIENTS_MIN)
             && let Some(suppressed) = warnings.due("", Instant::now())
         {

@@ -207,7 +207,6 @@ impl Member {
             // The simulated clients read only responses that are in memory.
             inline_bytes: usize::MAX,
             inline_events: usize::MAX,
-            total_bytes: usize::MAX,
             ..hub::Settings::new(2_000, tuning.fragment_bytes)
         };
         let leases = Leases::new(&store.view(), now, tuning.checkpoint_ms, tuning.mutant);

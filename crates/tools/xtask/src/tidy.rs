@@ -43,7 +43,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("auth", "fair telemetry store"),
     ("grpc", "fair net proto"),
     ("gateway", "fair net proto"),
-    ("config", "auth traces telemetry"),
+    ("config", "auth fair traces telemetry"),
     ("peer", "grpc fair net telemetry member store raft proto"),
     ("node", "peer auth fair traces net offline telemetry member store raft disk proto"),
     ("v2", "node peer fair net telemetry member store raft proto"),

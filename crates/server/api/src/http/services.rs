@@ -19,7 +19,7 @@ const DUPLEX_BYTES: usize = 64 * 1024;
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Creates a gateway. Its first request opens an in-memory gRPC connection to the services, which is served on the
-/// calling thread until the gateway is dropped. At shutdown, the services end their own calls.
+/// calling thread until the gateway closes it. At shutdown, the services end their own calls.
 pub(super) fn gateway(handle: &Handle, client: Client, http: HttpHandler) -> Gateway {
     let handle = handle.clone();
     let limits = client_limits(handle.settings());

@@ -1,21 +1,19 @@
 //! Serves an HTTP connection that is not gRPC.
 
+use super::uploads;
 use crate::client::Client;
 use crate::http::{Listener, Site, Transport, console};
 use crate::limits::client_limits;
-use ::http::{Request, Response, StatusCode};
+use ::http::{Request, Response};
 use bytes::Bytes;
-use fair::memory::{GATEWAY_CONNECTIONS, HTTP_UPLOADS};
-use fair::{EXEMPT_BYTES, Flow, Holding};
+use fair::Flow;
 use grpc::{Answer, Code, HttpBody, Inbound, Limits, Metadata, Method, Outbound, Service, Status};
 use http_body_util::BodyExt;
-use hyper::body::{Body, Incoming};
+use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use locks::Mutex;
 use net::connections::Slot;
 use net::http1::{self, HalfClose};
-use net::page::{error, full_body};
 use net::{Accepted, shutdown_signal};
 use node::Handle;
 use std::convert::Infallible;
@@ -32,10 +30,6 @@ use tokio::sync::watch;
 /// retried. The timeout is therefore long enough to close only connections that are probably abandoned. hyper uses the
 /// same timeout for incomplete request headers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
-/// A body keeps its turn for at most this long, because its client may have stopped sending.
-const UPLOAD_TURN: Duration = Duration::from_secs(1);
-/// The approximate memory of an HTTP/1 connection and its gateway, with a response that the client has not read.
-const GATEWAY_BYTES: usize = 128 << 10;
 /// The limit on the concurrent requests of an HTTP/2 connection.
 const HTTP2_STREAMS_MAX: u32 = 200;
 
@@ -52,8 +46,7 @@ pub(super) async fn serve(
     let Accepted { stream, first, is_http2, .. } = accepted;
     // As with Go's server, HTTP/2 needs TLS.
     let is_http2 = is_http2 && stream.is_tls();
-    let memory = Arc::new(Mutex::new(GATEWAY_CONNECTIONS.scheduler().holding(site.flow())));
-    let stream = Prefixed { first, stream, slot, _memory: memory.clone() };
+    let stream = Prefixed { first, stream, slot };
     let (stop, stop_timeout) = (closing(listener, &handle, stopped), client_limits(handle.settings()).stop_timeout);
     let limits = Limits { serves_http: true, stop_timeout, streams_max: HTTP2_STREAMS_MAX, ..Limits::default() };
     if is_http2 {
@@ -65,15 +58,11 @@ pub(super) async fn serve(
         let may_wait = handle.settings().enable_v2 && v2::may_wait(request.uri());
         let is_call = ["/v3", console::API].iter().any(|prefix| request.uri().path().starts_with(prefix));
         half_close.allow(!may_wait && !is_call);
-        let (site, fits) = (site.clone(), !is_call || memory.lock().try_set(GATEWAY_BYTES));
+        let site = site.clone();
         async move {
-            if !fits {
-                let text = "too many connections at the gateway for this member's memory limit; try again later";
-                return Ok(error(StatusCode::TOO_MANY_REQUESTS, text).map(full_body));
-            }
-            let body_bytes = request.body().size_hint().lower();
-            let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
-            Ok::<_, Infallible>(in_turn(&site.client.flow, body_bytes, pin!(site.answer(request))).await)
+            let mut request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
+            let _turn = uploads::pace(&mut request, &site.client.flow);
+            Ok::<_, Infallible>(site.answer(request).await)
         }
     });
     let head_timeout = if listener == Listener::Client { IDLE_TIMEOUT } else { limits.handshake_timeout };
@@ -90,17 +79,6 @@ pub(super) async fn serve(
             let _ended = tokio::time::timeout(limits.stop_timeout, connection).await;
         }
     }
-}
-
-/// Leaves a long body in its socket until its turn, so that a burst is delayed before its memory has to be refused.
-async fn in_turn<T>(flow: &Flow, body_bytes: u64, mut answer: Pin<&mut impl Future<Output = T>>) -> T {
-    if let Some(bytes) = usize::try_from(body_bytes).ok().filter(|bytes| *bytes > EXEMPT_BYTES) {
-        let _turn = HTTP_UPLOADS.scheduler().acquire(flow, bytes.min(HTTP_UPLOADS.bytes() / 2)).await;
-        if let Ok(answer) = tokio::time::timeout(UPLOAD_TURN, answer.as_mut()).await {
-            return answer;
-        }
-    }
-    answer.await
 }
 
 /// Resolves when a connection of this listener must take no further requests.
@@ -139,13 +117,11 @@ fn no_grpc() -> Status {
     Status::new(Code::Unimplemented, "this port serves only HTTP")
 }
 
-/// A stream with a prefix that was already read from it. It owns the slot and the memory, because a WebSocket
-/// outlives [`serve`].
+/// A stream with a prefix that was already read from it. It owns the slot, because a WebSocket outlives [`serve`].
 struct Prefixed {
     first: Bytes,
     stream: Stream,
     slot: Slot,
-    _memory: Arc<Mutex<Holding>>,
 }
 
 impl Prefixed {

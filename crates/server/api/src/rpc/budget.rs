@@ -12,7 +12,7 @@ use super::answer::{failed, read_error, status_of};
 use super::gate::Permit;
 use bytes::Bytes;
 use disk::OsDisk;
-use fair::memory::{CALLS, RESPONSES};
+use fair::memory::{RESPONSES, unread_bytes_max};
 use fair::{Flow, Grant};
 use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
 use node::shares::Length;
@@ -46,7 +46,7 @@ pub(super) fn inline_bytes_max() -> usize {
 
 /// Whether the responses that clients have not read begin to displace calls.
 pub(super) fn has_much_unread() -> bool {
-    total_unsent_bytes() >= CALLS.bytes() / 8
+    total_unsent_bytes() >= unread_bytes_max()
 }
 
 /// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
@@ -73,30 +73,37 @@ pub(super) async fn measured(
     permit: &mut Permit<'_>,
     request: RangeRequest,
 ) -> Result<(LongRange<OsDisk>, Option<Grant>), Status> {
-    let handle = permit.handle();
-    let sorted = handle.view().sorted_bytes(&request);
-    let mut reservation = reserve(permit, 2 * PIECE_BYTES + sorted).await;
-    // Take the View after waiting for memory, because a View pins its data.
-    let view = permit
-        .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
-        .await
-        .map_err(|error| status_of(&error))?;
-    let measured = permit.read_reserved(Length::long_if(is_long(&view, &request)), &mut reservation, move || {
-        let started = Instant::now();
-        let range = view.long_range(&request);
-        metrics::range_read(started.elapsed(), range.is_ok());
-        range
-    });
-    let range = measured.await.map_err(|error| read_error(handle, error))?;
-    let pieces_bytes = (2 * PIECE_BYTES).max(range.record_bytes_max());
-    if pieces_bytes > 2 * PIECE_BYTES && sorted < PIECE_BYTES {
-        // A piece has at least one whole value. Waiting with a grant could deadlock.
-        drop(reservation.take());
-        reservation = reserve(permit, pieces_bytes + range.held_bytes()).await;
-    } else if let Some(reservation) = &mut reservation {
-        reservation.shrink(pieces_bytes + range.held_bytes());
+    let (handle, mut pieces_bytes) = (permit.handle(), 2 * PIECE_BYTES);
+    loop {
+        let sorted = handle.view().sorted_bytes(&request);
+        let mut reservation = reserve(permit, pieces_bytes + sorted).await;
+        // Take the View after waiting for memory, because a View pins its data.
+        let view = permit
+            .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
+            .await
+            .map_err(|error| status_of(&error))?;
+        let request = request.clone();
+        let measured = permit.read_reserved(Length::long_if(is_long(&view, &request)), &mut reservation, move || {
+            let started = Instant::now();
+            let range = view.long_range(&request);
+            metrics::range_read(started.elapsed(), range.is_ok());
+            range
+        });
+        let range = measured.await.map_err(|error| read_error(handle, error))?;
+        if range.record_bytes_max() <= pieces_bytes {
+            reservation.iter_mut().for_each(|grant| grant.shrink(pieces_bytes + range.held_bytes()));
+            return Ok((range, reservation));
+        }
+        // A piece has at least one whole value. If that much is not free, the range waits without its grant and its
+        // View, and is measured again.
+        drop(reservation);
+        let needed = cost(range.record_bytes_max() + range.held_bytes());
+        if let grant @ Some(_) = handle.shares().responses.try_acquire(permit.flow(), needed) {
+            return Ok((range, grant));
+        }
+        // Rounding up bounds the repetitions for a value that keeps growing.
+        pieces_bytes = range.record_bytes_max().next_multiple_of(PIECE_BYTES);
     }
-    Ok((range, reservation))
 }
 
 /// A range response that is encoded as the client reads it.
@@ -142,9 +149,12 @@ impl LongMessage for StreamedRange {
 
 /// Boxed, to keep the futures of short requests small.
 async fn reserve(permit: &Permit<'_>, bytes: usize) -> Option<Grant> {
-    // Only one response of this size fits. With a higher cost, it would wait for the end of every slow list.
-    let bytes = bytes.min(RESPONSES.limits().shared / 4 * 3);
-    Some(Box::pin(permit.handle().shares().responses.acquire(permit.flow(), bytes)).await)
+    Some(Box::pin(permit.handle().shares().responses.acquire(permit.flow(), cost(bytes))).await)
+}
+
+/// Only one response of the highest cost fits. With a higher one, it would wait for the end of every slow list.
+fn cost(bytes: usize) -> usize {
+    bytes.min(RESPONSES.limits().shared / 4 * 3)
 }
 
 /// Reserves temporary memory, unless the amount is small.

@@ -1,5 +1,6 @@
 //! Builds a [`Config`] from flag values and validates it. Does no I/O of its own.
 
+use fair::memory::LIMIT_BYTES_MIN;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,8 +23,6 @@ const KEEPALIVE_DEFAULT: (Duration, Duration) = (Duration::from_secs(2 * 60 * 60
 const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// A larger `--max-request-bytes` is accepted with a warning.
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
-/// The smallest `--memory-limit-bytes`.
-const MEMORY_LIMIT_BYTES_MIN: u64 = 128 * 1024 * 1024;
 
 impl Config {
     /// Reads and validates the values. Key files are read with `read`. Warnings are added to `records`.
@@ -191,8 +190,11 @@ impl Config {
         if self.max_request_bytes == 0 {
             return Err("--max-request-bytes must be >0".to_owned());
         }
-        if self.memory_limit_bytes.is_some_and(|bytes| bytes < MEMORY_LIMIT_BYTES_MIN) {
-            return Err(format!("--memory-limit-bytes must be 0 or at least {MEMORY_LIMIT_BYTES_MIN} (128 MiB)"));
+        if self.memory_limit_bytes.is_some_and(|bytes| bytes < LIMIT_BYTES_MIN) {
+            return Err(format!(
+                "--memory-limit-bytes must be 0 or at least {LIMIT_BYTES_MIN} ({} MiB)",
+                LIMIT_BYTES_MIN >> 20
+            ));
         }
         if self.audit_log.as_ref().is_some_and(|path| self.log_targets.files.contains(path)) {
             return Err("--audit-log needs a file of its own, but it is also in --log-outputs".to_owned());

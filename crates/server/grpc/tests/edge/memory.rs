@@ -124,6 +124,27 @@ fn clients_that_stop_sending_lose_their_grants_to_a_bystander_and_can_still_fini
 }
 
 #[test]
+fn slow_uploads_above_both_shares_all_finish() {
+    run(async |mut server| {
+        let (message, mut uploads) = (Bytes::from(frame(&vec![0; MIB])), tokio::task::JoinSet::new());
+        for _ in 0..300 {
+            let (mut call, mut rest) = (Client::new(server.connect()).await.begin(QUEUE, &[]), message.clone());
+            uploads.spawn(async move {
+                while !rest.is_empty() {
+                    call.send.send_data(rest.split_to(rest.len().min(MIB / 10)), rest.is_empty()).unwrap();
+                    sleep(Duration::from_millis(900)).await;
+                }
+                call.answer().await.body
+            });
+        }
+        server.service.queue.close();
+        for body in uploads.join_all().await {
+            assert_eq!(body, frame(MIB.to_string().as_bytes()));
+        }
+    });
+}
+
+#[test]
 fn connections_that_fill_the_limit_leave_a_reserve() {
     run(async |mut server| {
         let mut open = Vec::new();

@@ -12,10 +12,15 @@ use testkit::{Cluster, Member, SlowDisk, command, ours, until};
 
 /// The number of costly txns in a flood.
 const TXNS: u32 = 20;
+const LARGE_TXNS: [&str; 2] = ["--max-txn-ops=10000", "--max-request-bytes=4000000"];
 
 /// A single member with `keys` keys below `k`.
 async fn start(title: &str, keys: usize, value_bytes: usize) -> (Cluster, SlowDisk) {
-    let mut cluster = Cluster::plan(title, 1, &["--max-txn-ops=10000", "--max-request-bytes=4000000"]);
+    fill(Cluster::plan(title, 1, &LARGE_TXNS), keys, value_bytes).await
+}
+
+/// Starts a cluster, and puts those keys. The disk is that of the first member.
+async fn fill(mut cluster: Cluster, keys: usize, value_bytes: usize) -> (Cluster, SlowDisk) {
     let disk = cluster.members[0].slow_disk();
     cluster.start_all();
     cluster.leader().await;
@@ -25,15 +30,15 @@ async fn start(title: &str, keys: usize, value_bytes: usize) -> (Cluster, SlowDi
     (cluster, disk)
 }
 
-fn put(key: &str) -> PutRequest {
+pub fn put(key: &str) -> PutRequest {
     PutRequest { key: key.to_owned().into(), ..PutRequest::default() }
 }
 
-fn all() -> RangeRequest {
+pub fn all() -> RangeRequest {
     RangeRequest { key: "k".into(), range_end: "l".into(), ..RangeRequest::default() }
 }
 
-fn txn(operations: impl IntoIterator<Item = Request>) -> TxnRequest {
+pub fn txn(operations: impl IntoIterator<Item = Request>) -> TxnRequest {
     let success = operations.into_iter().map(|request| RequestOp { request: Some(request) }).collect();
     TxnRequest { success, ..TxnRequest::default() }
 }
@@ -152,4 +157,26 @@ async fn a_delayed_write_is_not_proposed_during_an_alarm() {
     }
     // The second txn may be proposed before the alarm is applied. The cluster's version may still have been missing.
     assert!(index().await - before <= 4);
+}
+
+mod timed {
+    use super::*;
+    use std::time::Duration;
+
+    #[tokio::test]
+    async fn a_member_removes_itself_only_after_its_delayed_writes() {
+        let flags = [&LARGE_TXNS[..], &["--strict-reconfig-check=false", "--election-timeout=5000"]].concat();
+        let (cluster, disk) = fill(Cluster::plan("fair-leaving", 2, &flags), 4_000, 0).await;
+        let (member, id) = (&cluster.members[0], cluster.id(0).await);
+        let (_busy, txns) = flood(member, &disk).await;
+        let client = member.client().with_timeout(None);
+        let mut removal = tokio::spawn(async move { client.member_remove(id).await });
+        // The writes outlast the half second in which clients are sent away.
+        assert!(tokio::time::timeout(Duration::from_secs(1), &mut removal).await.is_err());
+        disk.release();
+        for call in txns {
+            assert!(call.answer().await.message::<TxnResponse>().succeeded);
+        }
+        removal.await.expect("the task ends").expect("the removal");
+    }
 }

@@ -1,15 +1,17 @@
 //! A member with little memory delays or refuses a flood, names its client, and serves a bystander.
 
-use crate::fair_shares::{until_delayed, until_pending};
+use crate::fair_shares::{all, put, txn, until_delayed, until_pending};
 use crate::proxies::metric;
 use futures_util::future::join_all;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::methods::path;
-use testkit::{Cluster, Member, SlowDisk, http2};
+use testkit::{Cluster, Member, SlowDisk, http1, http2};
+use tokio::io::AsyncWriteExt;
 
 const LIMIT: &str = "--memory-limit-bytes=134217728";
+const PUT_HEAD: &str = "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n";
 
 #[tokio::test]
 async fn large_puts_above_the_limit_wait_and_none_fails() {
@@ -109,4 +111,79 @@ async fn a_leader_with_less_memory_drops_no_forwarded_write() {
     for call in calls {
         assert!(call.answer().await.message::<PutResponse>().header.is_some());
     }
+}
+
+/// A single member with `keys` values of `value_bytes` below `k`.
+async fn with_values(title: &str, keys: usize, value_bytes: usize) -> Cluster {
+    let cluster = Cluster::start(title, 1, &[LIMIT]).await;
+    let client = cluster.client();
+    for number in 0..keys {
+        let request = PutRequest { value: vec![7; value_bytes].into(), ..put(&format!("k{number}")) };
+        client.put(request).await.expect("a put");
+    }
+    cluster
+}
+
+#[tokio::test]
+async fn lists_of_large_values_wait_for_the_memory_of_a_whole_value() {
+    let cluster = with_values("memory-values", 3, 1_400_000).await;
+    let member = &cluster.members[0];
+    let mut connections = join_all((0..10).map(|_| http2::Client::connect(member.client_port))).await;
+    // Ten lists of small values would fit.
+    let calls: Vec<_> = connections.iter_mut().map(|connection| connection.start(path::RANGE, &all())).collect();
+    until_delayed(member, "responses", 1).await;
+    for answer in join_all(calls.into_iter().map(http2::Call::answer)).await {
+        assert_eq!(answer.message::<RangeResponse>().kvs.len(), 3);
+    }
+}
+
+#[tokio::test]
+async fn a_txn_response_above_the_share_does_not_wait_for_a_slow_list() {
+    let cluster = with_values("memory-txn", 30, 200_000).await;
+    let connect = || http2::Client::connect(cluster.members[0].client_port);
+    let mut list = http2::Reader::new(connect().await.start(path::RANGE, &all()).body().await);
+    let request = txn([request_op::Request::RequestRange(all())]);
+    assert!(connect().await.unary::<TxnResponse>(path::TXN, request).await.encoded_len() > 6_000_000);
+    assert_eq!(list.next::<RangeResponse>().await.expect("the list was not cancelled").kvs.len(), 30);
+}
+
+fn long_put() -> String {
+    format!(r#"{{"key":"aw==","value":"{}"}}"#, "A".repeat(400_000))
+}
+
+#[tokio::test]
+async fn a_burst_of_long_bodies_at_the_gateway_waits_for_a_slow_disk_and_none_fails() {
+    let mut cluster = Cluster::plan("memory-bodies", 1, &[LIMIT]);
+    let disk = cluster.members[0].slow_disk();
+    cluster.start_all();
+    cluster.leader().await;
+    let (member, body) = (&cluster.members[0], long_put());
+    let with_length = format!("Content-Length: {}\r\n\r\n{body}", body.len());
+    let chunked = format!("Transfer-Encoding: chunked\r\n\r\n{:x}\r\n{body}\r\n0\r\n\r\n", body.len());
+    for rest in [with_length, chunked] {
+        disk.hang(&member.data.join("member/log"));
+        let puts = join_all((0..30).map(async |_| {
+            let connection = http1::connect(member.client_port).await.expect("a connection");
+            http1::exchange(connection, format!("{PUT_HEAD}{rest}")).await
+        }));
+        let (answers, ()) = tokio::join!(puts, async {
+            until_delayed(member, "http_uploads", 10).await;
+            disk.release();
+        });
+        answers.iter().for_each(|answer| assert!(answer.starts_with("HTTP/1.1 200"), "{answer}"));
+    }
+}
+
+#[tokio::test]
+async fn bodies_that_never_arrive_delay_no_other() {
+    let cluster = Cluster::start("memory-stalled", 1, &[LIMIT]).await;
+    let (port, mut stalled) = (cluster.members[0].client_port, Vec::new());
+    for _ in 0..100 {
+        let mut connection = http1::connect(port).await.expect("a connection");
+        let start = format!("{PUT_HEAD}Content-Length: 1400000\r\n\r\n{}", &long_put()[..10_000]);
+        connection.write_all(start.as_bytes()).await.expect("an open connection");
+        stalled.push(connection);
+    }
+    assert_eq!(http1::post(port, "/v3/kv/put", long_put()).await.status, 200);
+    assert_eq!(cluster.client().activity(Default::default()).await.expect("the activity").delayed, []);
 }
