@@ -1,11 +1,11 @@
-//! Known differences that are excluded from the comparison, by etcd release. Each is listed in COMPAT.md.
+//! Known differences that are excluded from the comparison, by etcd release. Each is listed in exclusions.md.
 
 use testkit::Release;
 
 /// A difference with a reason.
 #[derive(Debug)]
 pub struct Excluded {
-    /// The name in COMPAT.md.
+    /// The name in exclusions.md.
     pub name: &'static str,
     /// The releases that differ from Quorate.
     pub releases: &'static [Release],
@@ -119,10 +119,10 @@ pub const EXCLUDED: [Excluded; 17] = [
 mod tests {
     use super::*;
 
-    /// COMPAT.md lists each exclusion with a test that shows both behaviours.
+    /// exclusions.md lists each exclusion with a test that shows both behaviours.
     #[test]
     fn every_exclusion_is_documented_and_tested() {
-        let table = include_str!("../../../../COMPAT.md");
+        let table = include_str!("../../../../docs/internals/exclusions.md");
         let tests = include_str!("../../e2e/tests/cluster/with_etcd/since_3_5.rs");
         for Excluded { name, releases, .. } in EXCLUDED {
             let test = name.replace('-', "_");

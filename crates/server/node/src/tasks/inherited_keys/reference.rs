@@ -91,7 +91,7 @@ impl Reference {
     }
 }
 
-/// Whether all versions of etcd hash this state alike. COMPAT.md has the exceptions: hash-while-compacting and
+/// Whether all versions of etcd hash this state alike. exclusions.md has the exceptions: hash-while-compacting and
 /// hash-put-again.
 fn has_one_hash(view: &View) -> bool {
     let mut changed = HashSet::new();

@@ -1,4 +1,4 @@
-//! Differences between etcd releases and Quorate. Each row of the table "What is not compared" in COMPAT.md has a test
+//! Differences between etcd releases and Quorate. Each row of the table in docs/internals/exclusions.md has a test
 //! of the same name, which runs against etcd 3.5.1, etcd 3.7.4 and Quorate.
 
 use client::{Client, WatchStream};

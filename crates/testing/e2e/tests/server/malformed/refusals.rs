@@ -37,7 +37,7 @@ pub fn compare(actual: &Refusals) -> Vec<String> {
     gone.chain(other).collect()
 }
 
-/// The name in COMPAT.md of the reason why a case is not sent to etcd 3.5.1. That version responds differently, or
+/// The name in exclusions.md of the reason why a case is not sent to etcd 3.5.1. That version responds differently, or
 /// crashes (sort targets, alarm actions).
 pub fn excluded(title: &str) -> Option<&'static str> {
     // (substring of the title, name)

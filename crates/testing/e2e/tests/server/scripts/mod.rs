@@ -29,8 +29,8 @@ fn scripts() -> Vec<Script> {
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "txt"));
     paths.retain(|path| path.file_stem().is_some_and(|stem| stem.to_string_lossy().contains(&wanted)));
     assert!(!paths.is_empty(), "no script name matches {wanted}");
-    let compat = folder.join("../../../../COMPAT.md");
-    let excluded = std::fs::read_to_string(compat).expect("COMPAT.md can be read");
+    let compat = folder.join("../../../../docs/internals/exclusions.md");
+    let excluded = std::fs::read_to_string(compat).expect("exclusions.md can be read");
     paths.into_iter().map(|path| Script::read(path, &excluded)).collect()
 }
 

@@ -78,7 +78,7 @@ impl Script {
                 expected.push(line.to_owned());
             }
             if let Some(reason) = separator.strip_prefix(LINE).and_then(|rest| rest.strip_prefix(" not 3.5: ")) {
-                assert!(excluded.contains(&format!("| {reason} |")), "{name}: COMPAT.md does not exclude {reason}");
+                assert!(excluded.contains(&format!("| {reason} |")), "{name}: exclusions.md does not exclude {reason}");
             } else {
                 assert_eq!(separator, LINE, "{name}: a step that skips 3.5 must name the reason");
             }
