@@ -3,7 +3,8 @@
 use crate::clients::Driver;
 use crate::schedule::{self, Step};
 use crate::{
-    build, chaos, chart, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, workflows,
+    build, chaos, chart, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, tools,
+    workflows,
 };
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
@@ -91,8 +92,9 @@ const BASIC: [Step; 7] = [
 const BESIDE_E2E: [&str; 2] = ["sim", "lints"];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 24] = [
+const FURTHER: [Step; 25] = [
     ("documentation", documentation),
+    ("book", book),
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
     ("chart-lints", chart::lint),
@@ -251,6 +253,12 @@ fn clippy(arguments: &[&str]) -> Result<()> {
 fn documentation() -> Result<()> {
     let mut command = shell::cargo(&["doc", "-q", "--workspace", "--no-deps", "--document-private-items"]);
     command.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
+    shell::run(command)
+}
+
+fn book() -> Result<()> {
+    let mut command = Command::new(tools::mdbook()?);
+    command.arg("build").current_dir(shell::root());
     shell::run(command)
 }
 

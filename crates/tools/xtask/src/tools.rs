@@ -15,6 +15,7 @@ pub const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.22.3");
 const KUBERNETES: [&str; 4] =
     ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-node=1.34.3", "docker-compose"];
 const HELM: &str = "kubernetes-helm=4.2.0";
+const MDBOOK: &str = "mdbook=0.5.2";
 /// The S3 server for the tests of the archive.
 const MINIO: &str = "minio-server=2025.01.20.14.49.07";
 /// The emulator of Azure for the same tests. It asks for Node 22, but its blob service runs on Node 20.
@@ -43,6 +44,11 @@ pub fn kubernetes() -> Result<()> {
 /// Installs Helm, and returns the program.
 pub fn helm() -> Result<PathBuf> {
     conda_forge("helm", &[HELM]).map(|()| cache("helm").join("bin/helm"))
+}
+
+/// Installs mdBook, and returns the program.
+pub fn mdbook() -> Result<PathBuf> {
+    conda_forge("mdbook", &[MDBOOK]).map(|()| cache("mdbook").join("bin/mdbook"))
 }
 
 /// Installs MinIO.
