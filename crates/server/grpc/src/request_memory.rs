@@ -206,13 +206,14 @@ impl Account {
     }
 
     /// A client that sends slowly would block others with memory that it does not use yet. Its messages lose their
-    /// grants, and count only with what has arrived. Those that still grow keep them if they might be refused.
+    /// grants, and count only with what has arrived. Those that still grow keep them once [`Limits::calls`] is crowded,
+    /// because the rest of all such messages must fit there.
     pub fn release_stalled(&mut self, context: &mut Context<'_>) {
         while self.partial_bytes > 0
             && self.stall.get_or_insert_with(|| Box::pin(sleep(STALLED_AFTER))).as_mut().poll(context).is_ready()
         {
             self.stall = None;
-            let has_space = self.limits.calls.scheduler().used() < self.limits.calls.bytes() / 4 * 3;
+            let has_space = !self.limits.calls.is_crowded();
             let has_stopped = std::mem::replace(&mut self.stalled_bytes, self.partial_bytes) == self.partial_bytes;
             for message in
                 self.messages.values_mut().filter(|message| (has_space || has_stopped) && message.partial > 0)

@@ -125,7 +125,7 @@ fn clients_that_stop_sending_lose_their_grants_to_a_bystander_and_can_still_fini
 
 #[test]
 fn slow_uploads_above_both_shares_all_finish() {
-    run(async |mut server| {
+    run(async |server| {
         let (message, mut uploads) = (Bytes::from(frame(&vec![0; MIB])), tokio::task::JoinSet::new());
         for _ in 0..300 {
             let (mut call, mut rest) = (Client::new(server.connect()).await.begin(QUEUE, &[]), message.clone());
