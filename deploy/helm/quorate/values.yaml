@@ -43,7 +43,7 @@ backup:
   # A public key of age. Without it, the archive is not encrypted.
   recipient: ""
 
-# Begins a new cluster with the data of an archive, once. It has no effect on a cluster that has data.
+# Begins a new cluster with the data of an archive or a snapshot file, once. It has no effect on a cluster that has data.
 # Remove these values afterwards, so that no later installation begins with that old state.
 restore:
   # It is only read, with the variables of backup.existingSecret. Also set backup.location, to a new place.

@@ -15,7 +15,7 @@
 {{- end }}
 {{- end }}
 {{- if not $isShared }}
-{{- fail (printf "a directory as %s.location must be on a shared volume of extraVolumes and extraVolumeMounts: a persistentVolumeClaim, nfs or csi, without subPathExpr" $name) }}
+{{- fail (printf "a path as %s.location must be on a shared volume of extraVolumes and extraVolumeMounts: a persistentVolumeClaim, nfs or csi, without subPathExpr" $name) }}
 {{- end }}
 {{- end }}
 {{- with $restore.location }}

@@ -13,7 +13,8 @@ use crate::surveyor::Surveyor;
 /// Each of the two steps may take this share of `--command-timeout`.
 const TIMEOUT_SHARE: u32 = 10;
 const LOGIN: &str = "A login with a password needs a quorum. For a snapshot or a serializable read, omit --user and \
-                     ETCDCTL_USER, and give a certificate as the user (--cert, --key). ";
+                     ETCDCTL_USER, and give a certificate as the user (--cert, --key). Without one, restart the \
+                     member, which then accepts the password. ";
 
 /// Whether a missing leader can cause this failure.
 pub fn is_unavailable(failure: &Failure) -> bool {
