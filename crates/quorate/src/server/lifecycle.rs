@@ -390,6 +390,9 @@ async fn serve_clients(
             tasks::enable_initial_auth(handle).await;
         }
         initial_restore::await_voters(handle).await;
+        if config.initial_restore.is_some() && !handle.view().lineage().is_restored() {
+            tracing::warn!("--initial-restore-from is ignored, because this cluster has begun without a backup");
+        }
         if config.security.clients.issuer.is_some() {
             spawn(tasks::replicate_revocations(handle.clone()));
         }

@@ -106,7 +106,7 @@ impl SenderFilter {
         let others = || "its messages are ignored until all initial members have answered".to_owned();
         let no_restore = || {
             "its messages are ignored, because an empty cluster would begin: give --initial-restore-from to all members, \
-             or to none"
+             and move their empty data directories aside; or give it to none"
                 .to_owned()
         };
         let awaits_restore = self.state.lock().check.as_ref().is_some_and(Check::awaits_restore);

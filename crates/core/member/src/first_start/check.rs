@@ -91,7 +91,7 @@ impl Check {
         Check { voters: Some(BTreeSet::new()), ..Check::new(Needs::AllPeers) }
     }
 
-    /// Keeps a founder from helping an empty cluster to begin. It still enters one that has a quorum without it.
+    /// Keeps a founder from voting for an empty cluster. It still enters one that has a quorum without it.
     pub fn expect_restore(&mut self) {
         self.awaits_restore = self.is_founder;
     }

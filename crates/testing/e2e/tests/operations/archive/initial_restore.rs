@@ -205,6 +205,7 @@ async fn a_cluster_with_data_ignores_the_restore() {
     cluster.members[0].flags(&["--initial-restore-from", &source.location]);
     cluster.start_all();
     expect_value(&cluster, "own").await;
+    cluster.members[0].logged("--initial-restore-from is ignored").await;
 }
 
 #[tokio::test]
