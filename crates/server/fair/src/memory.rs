@@ -20,8 +20,9 @@ pub static EVENTS: Share = Share::new("events", 32 << 20, 1);
 pub static LONG_EVENTS: Share = Share::new("long_events", 128 << 20, 1);
 /// Other requests over HTTP/2. Each takes much more than a call, and they must not displace calls.
 pub static HTTP_STREAMS: Share = Share::new("http_streams", 1024 << 20, 2);
-/// Long bodies over HTTP/1 wait for twice their length of this. Their memory is in the following shares.
-pub static HTTP_UPLOADS: Share = Share::new("http_uploads", 256 << 20, 2);
+/// Long bodies over HTTP/1 wait for twice their length of this. Their memory is in the following shares. The large
+/// reserve lets a whole body pass the slow ones of another client.
+pub static HTTP_UPLOADS: Share = Share::new("http_uploads", 256 << 20, 2).with_reserve(2, 1 << 20);
 /// Connections from the gateway to the services. Like other connections, they come on top of the shares.
 pub static GATEWAY_CONNECTIONS: Share = Share::new("gateway_connections", UNLIMITED, 32);
 /// Requests at the JSON gateway that are being received or served.
@@ -85,11 +86,14 @@ impl Size {
     /// The most client connections, if `open` are open and the process takes `used_bytes`.
     ///
     /// Each has buffers and exemptions that are in no share. Most need far less than the worst case, so further ones are
-    /// accepted while a quarter of the limit stays free. No open one has to close.
+    /// accepted while half of the limit stays free. They must close if the process nears the limit after all.
     pub fn connections_max(self, open: usize, used_bytes: impl FnOnce() -> u64) -> usize {
         let Some(limit) = self.limit_bytes else { return usize::MAX };
         let fitting = |bytes: u64| usize::try_from(bytes / CONNECTION_BYTES).unwrap_or(usize::MAX);
-        fitting(limit).max(open.saturating_add(fitting((limit / 4 * 3).saturating_sub(used_bytes()))))
+        match used_bytes() {
+            used if used > limit / 8 * 7 => fitting(limit),
+            used => fitting(limit).max(open.saturating_add(fitting((limit / 2).saturating_sub(used)))),
+        }
     }
 
     /// The size that is in effect.
@@ -203,7 +207,7 @@ mod tests {
     #[test]
     fn connections_above_the_worst_case_need_free_memory() {
         let most = |(open, used_mib): (usize, u64)| size(1_000).connections_max(open, || used_mib << 20);
-        assert_eq!([(0, 999), (20_000, 650), (20_000, 999)].map(most), [10_240, 21_024, 20_000]);
+        assert_eq!([(0, 800), (20_000, 400), (20_000, 800), (20_000, 900)].map(most), [10_240, 21_024, 20_000, 10_240]);
     }
 
     #[test]

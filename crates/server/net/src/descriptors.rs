@@ -89,10 +89,12 @@ pub fn divide(clients_max: fn(usize) -> usize) -> impl Future<Output = ()> {
         let Shares { spare, peers, metrics, clients } = Shares::of(limit, own);
         // Files that are open only briefly should not close connections.
         let tolerance = spare / 4;
-        let closed = PEERS.resize(peers, 0)
-            + METRICS.resize(metrics, 0)
-            + CLIENTS.resize(clients.min(clients_max(CLIENTS.open())), tolerance);
-        if (closed > 0 || clients == CLIENTS_MIN)
+        let allowed = clients_max(CLIENTS.open());
+        let closed =
+            PEERS.resize(peers, 0) + METRICS.resize(metrics, 0) + CLIENTS.resize(clients.min(allowed), tolerance);
+        if closed > 0 && allowed < clients {
+            tracing::warn!("closed-connections" = closed, "the memory limit is too low for the client connections");
+        } else if (closed > 0 || clients == CLIENTS_MIN)
             && let Some(suppressed) = warnings.due("", Instant::now())
         {
             tracing::warn!(

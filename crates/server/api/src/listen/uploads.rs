@@ -1,8 +1,8 @@
 //! Delays long bodies over HTTP/1, so that a burst waits in its sockets before its memory has to be refused.
 //!
 //! A client can announce a body and never send it. Bodies are therefore read freely until they really take a quarter of
-//! their memory. After that, each needs a turn for its whole length, and all turns together cover another half. A turn
-//! lasts until the response begins, or until the client stalls.
+//! any share that holds bodies. After that, each needs a turn for its whole length, and all turns together cover another
+//! half. A turn lasts until the response begins, or until the client stalls.
 
 use ::http::Request;
 use bytes::Bytes;
@@ -18,9 +18,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// A client has stalled unless it sends so many bytes in this time.
+/// A body is checked after so many bytes. Each such step extends its turn by this time, up to [`PAUSE_MAX`] from now.
 const STEP_BYTES: usize = 4 << 10;
 const STEP_TIME: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
 /// After this wait, a body is read without a turn. Requests that never end, such as campaigns, may hold all turns.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -67,6 +68,7 @@ impl Upload {
         let frame = self.receive().await?;
         self.received_bytes += frame.as_ref().ok().and_then(Frame::data_ref).map_or(0, Bytes::len);
         if self.received_bytes > self.step_end && self.turn.strong_count() > 0 {
+            let steps = (self.received_bytes - self.step_end).div_ceil(STEP_BYTES);
             self.step_end = self.received_bytes + STEP_BYTES;
             if self.deadline.is_none() {
                 if !is_crowded() {
@@ -76,7 +78,9 @@ impl Upload {
                 let grant = timeout(WAIT_MAX, HTTP_UPLOADS.scheduler().acquire(&self.flow, cost)).await;
                 self.set_turn(grant.ok());
             }
-            self.deadline = Some(Instant::now() + STEP_TIME);
+            let (now, earned) = (Instant::now(), STEP_TIME * u32::try_from(steps).unwrap_or(u32::MAX));
+            let left = self.deadline.map_or(Duration::ZERO, |deadline| deadline - now);
+            self.deadline = Some(now + (left + earned).min(PAUSE_MAX));
         }
         Some(frame)
     }

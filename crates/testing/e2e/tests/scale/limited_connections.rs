@@ -25,7 +25,7 @@ async fn watches_at_the_gateway_are_refused_before_they_fill_the_memory() {
 async fn idle_connections_are_accepted_while_memory_is_free() {
     let cluster = Cluster::start("memory-idle", 1, &["--memory-limit-bytes=134217728"]).await;
     let mut connections = Vec::new();
-    for _ in 0..3_000 {
+    for _ in 0..2_500 {
         let mut connection = http2::Client::connect(cluster.members[0].client_port).await;
         assert_ne!(connection.unary::<StatusResponse>(path::STATUS, StatusRequest {}).await.leader, 0);
         connections.push(connection);
