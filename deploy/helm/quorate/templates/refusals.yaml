@@ -34,7 +34,7 @@
 {{- end }}
 {{- end }}
 {{- range .Values.extraEnvVars }}
-{{- if and (eq .name "ETCD_FORCE_NEW_CLUSTER") (ne (toString .value) "false") (gt (int $.Values.replicaCount) 1) }}
+{{- if and (eq .name "ETCD_FORCE_NEW_CLUSTER") (not (has (lower (toString .value)) (list "false" "f" "0"))) (gt (int $.Values.replicaCount) 1) }}
 {{- fail "remove ETCD_FORCE_NEW_CLUSTER from extraEnvVars, because each pod would become a cluster of its own; after a lost majority, use restore.location" }}
 {{- end }}
 {{- if regexMatch "^ETCD_(NAME|DATA_DIR|.*_URLS|INITIAL_CLUSTER|AUTO_COMPACTION_RETENTION|AUTO_REJOIN|.*_LEARNERS|REMOVAL_DELAY|STRICT_FIRST_START)$" .name }}
