@@ -21,7 +21,7 @@ pub static LONG_EVENTS: Share = Share::new("long_events", 128 << 20, 1);
 /// Other requests over HTTP/2. Each takes much more than a call, and they must not displace calls.
 pub static HTTP_STREAMS: Share = Share::new("http_streams", 1024 << 20, 2);
 /// Long bodies over HTTP/1 wait for twice their length of this. Their memory is in the following shares. The large
-/// reserve lets a whole body pass the slow ones of another client.
+/// reserve lets a body of a sixteenth of this share pass the slow ones of another client.
 pub static HTTP_UPLOADS: Share = Share::new("http_uploads", 256 << 20, 2).with_reserve(2, 1 << 20);
 /// Connections from the gateway to the services. Like other connections, they come on top of the shares.
 pub static GATEWAY_CONNECTIONS: Share = Share::new("gateway_connections", UNLIMITED, 32);
