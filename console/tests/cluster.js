@@ -106,7 +106,7 @@ export async function startCluster({ tls = false } = {}) {
     },
     /** @param {string} name */
     async kill(name) {
-      const pids = [...output.matchAll(new RegExp(`\\b${name} (?:restarted, pid )?(\\d+)`, "g"))];
+      const pids = [...output.matchAll(new RegExp(` ${name} (?:restarted, pid )?(\\d+)[,\\n]`, "g"))];
       const from = output.length;
       process.kill(Number(pids.at(-1)?.[1]), "SIGKILL");
       killed.add(name);
