@@ -213,8 +213,9 @@ async fn database_sizes(program: PathBuf) {
     client.compact(CompactionRequest { revision, physical: true }).await.unwrap();
     let in_use = async || gauge(member, "etcd_mvcc_db_total_size_in_use_in_bytes").await;
     until("little is in use", async || {
-        // etcd releases pages with its next commits.
-        client.kv().delete("k").await.unwrap();
+        // etcd releases pages with its next commits. These writes pass the alarm, and change something each time.
+        client.role_add("any").await.unwrap();
+        client.role_delete("any").await.unwrap();
         (in_use().await < 0.5 * quota).then_some(())
     })
     .await;
