@@ -125,19 +125,6 @@ async fn with_values(title: &str, keys: usize, value_bytes: usize) -> Cluster {
 }
 
 #[tokio::test]
-async fn lists_of_large_values_wait_for_the_memory_of_a_whole_value() {
-    let cluster = with_values("memory-values", 3, 1_400_000).await;
-    let member = &cluster.members[0];
-    let mut connections = join_all((0..10).map(|_| http2::Client::connect(member.client_port))).await;
-    // Ten lists of small values would fit.
-    let calls: Vec<_> = connections.iter_mut().map(|connection| connection.start(path::RANGE, &all())).collect();
-    until_delayed(member, "responses", 1).await;
-    for answer in join_all(calls.into_iter().map(http2::Call::answer)).await {
-        assert_eq!(answer.message::<RangeResponse>().kvs.len(), 3);
-    }
-}
-
-#[tokio::test]
 async fn a_txn_response_above_the_share_does_not_wait_for_a_slow_list() {
     let cluster = with_values("memory-txn", 30, 200_000).await;
     let connect = || http2::Client::connect(cluster.members[0].client_port);
@@ -186,4 +173,22 @@ async fn bodies_that_never_arrive_delay_no_other() {
     }
     assert_eq!(http1::post(port, "/v3/kv/put", long_put()).await.status, 200);
     assert_eq!(cluster.client().activity(Default::default()).await.expect("the activity").delayed, []);
+}
+
+mod timed {
+    use super::*;
+
+    /// Unread lists are cancelled when they have delayed others for two seconds.
+    #[tokio::test]
+    async fn lists_of_large_values_wait_for_the_memory_of_a_whole_value() {
+        let cluster = with_values("memory-values", 3, 1_400_000).await;
+        let member = &cluster.members[0];
+        let mut connections = join_all((0..10).map(|_| http2::Client::connect(member.client_port))).await;
+        // Ten lists of small values would fit.
+        let calls: Vec<_> = connections.iter_mut().map(|connection| connection.start(path::RANGE, &all())).collect();
+        until_delayed(member, "responses", 1).await;
+        for answer in join_all(calls.into_iter().map(http2::Call::answer)).await {
+            assert_eq!(answer.message::<RangeResponse>().kvs.len(), 3);
+        }
+    }
 }
