@@ -19,8 +19,7 @@ pub const ROLLBACK_CAUSE: &str =
 /// What to do after [`Fault::RolledBack`].
 pub const ROLLBACK_ADVICE: &str = "If a majority runs, a restart with --auto-rejoin on all members replaces it; or see \
     docs/guides/repair.md, \"A member has lost its data\". If this is the last copy, start it with --force-new-cluster. \
-    To roll back the whole cluster, stop all members, roll back the others, delete member/rolled-back in each data \
-    directory, and start them";
+    To roll back the whole cluster, see docs/guides/repair.md, \"A disk was rolled back\"";
 
 /// A fatal error. The member reports it and stops; a restart recovers from the log.
 #[derive(Debug, Error)]

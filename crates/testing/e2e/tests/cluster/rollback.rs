@@ -6,6 +6,7 @@ use testkit::load::{Load, expect_all};
 use testkit::{Cluster, Member, command, damage, ours};
 
 const MARKER: &str = "member/rolled-back";
+const ADVICE: &str = "A disk was rolled back";
 
 async fn put(member: &Member, key: &'static str) {
     let put = PutRequest { key: key.into(), ..PutRequest::default() };
@@ -51,7 +52,7 @@ async fn expect_exit(member: &mut Member, code: i32) {
     // Other threads of a running member can still log after the reason.
     let output = member.output();
     let reason = output.lines().rfind(|line| !line.starts_with('{')).expect("a plain line");
-    assert!(reason.contains("lacks entries that it has acknowledged") && reason.contains(MARKER), "{reason}");
+    assert!(reason.contains("lacks entries that it has acknowledged") && reason.contains(ADVICE), "{reason}");
 }
 
 #[tokio::test]

@@ -14,6 +14,7 @@ mod names;
 mod operator;
 mod privileged;
 mod probe;
+mod recovery;
 mod released;
 mod restores;
 mod revocations;
