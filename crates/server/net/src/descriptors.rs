@@ -90,11 +90,14 @@ pub fn divide(clients_max: fn(usize) -> usize) -> impl Future<Output = ()> {
         // Files that are open only briefly should not close connections.
         let tolerance = spare / 4;
         let allowed = clients_max(CLIENTS.open());
-        let closed =
-            PEERS.resize(peers, 0) + METRICS.resize(metrics, 0) + CLIENTS.resize(clients.min(allowed), tolerance);
-        if closed > 0 && allowed < clients {
-            tracing::warn!("closed-connections" = closed, "the memory limit is too low for the client connections");
-        } else if (closed > 0 || clients == CLIENTS_MIN)
+        let mut closed = PEERS.resize(peers, 0) + METRICS.resize(metrics, 0);
+        match CLIENTS.resize(clients.min(allowed), tolerance) {
+            count @ 1.. if allowed < clients => {
+                tracing::warn!("closed-connections" = count, "the memory limit is too low for the client connections");
+            }
+            count => closed += count,
+        }
+        if (closed > 0 || clients == CLIENTS_MIN)
             && let Some(suppressed) = warnings.due("", Instant::now())
         {
             tracing::warn!(

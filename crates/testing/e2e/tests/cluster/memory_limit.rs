@@ -13,12 +13,17 @@ use tokio::io::AsyncWriteExt;
 const LIMIT: &str = "--memory-limit-bytes=134217728";
 const PUT_HEAD: &str = "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n";
 
-#[tokio::test]
-async fn large_puts_above_the_limit_wait_and_none_fails() {
-    let mut cluster = Cluster::plan("memory-puts", 1, &[LIMIT]);
+async fn with_slow_disk(title: &str) -> (Cluster, SlowDisk) {
+    let mut cluster = Cluster::plan(title, 1, &[LIMIT]);
     let disk = cluster.members[0].slow_disk();
     cluster.start_all();
     cluster.leader().await;
+    (cluster, disk)
+}
+
+#[tokio::test]
+async fn large_puts_above_the_limit_wait_and_none_fails() {
+    let (cluster, disk) = with_slow_disk("memory-puts").await;
     let member = &cluster.members[0];
     assert_eq!(metric(member, "/metrics", "quorate_memory_limit_bytes").await, 128 << 20);
 
@@ -140,10 +145,7 @@ fn long_put() -> String {
 
 #[tokio::test]
 async fn a_burst_of_long_bodies_at_the_gateway_waits_for_a_slow_disk_and_none_fails() {
-    let mut cluster = Cluster::plan("memory-bodies", 1, &[LIMIT]);
-    let disk = cluster.members[0].slow_disk();
-    cluster.start_all();
-    cluster.leader().await;
+    let (cluster, disk) = with_slow_disk("memory-bodies").await;
     let (member, body) = (&cluster.members[0], long_put());
     let with_length = format!("Content-Length: {}\r\n\r\n{body}", body.len());
     let chunked = format!("Transfer-Encoding: chunked\r\n\r\n{:x}\r\n{body}\r\n0\r\n\r\n", body.len());
