@@ -78,9 +78,9 @@ mod with_tools {
         reader.follow("Enable authentication").await;
         reader.follow("Log in with a certificate").await;
 
-        let [keys, settings] = &reader.page.commands("Tokens")[..] else { panic!("two blocks") };
-        reader.run(keys).await.expect("a key");
-        reader.configure(settings);
+        reader.run(&reader.page.commands("Tokens")[0]).await.expect("a key");
+        let setting = reader.page.blocks("Tokens", "yaml")[0].replace("auth-token: ", "ETCD_AUTH_TOKEN=");
+        reader.configure(&setting);
         reader.fixture.restart().await;
         let token = reader.fixture.anonymous(0).authenticate("alice", "alice-secret").await.expect("a token");
         assert_eq!(token.split('.').count(), 3, "a JSON Web Token");

@@ -11,8 +11,10 @@ async fn an_archive_is_encrypted() {
     manual::require("age-keygen", "age");
     let cluster = Cluster::start("guide-encrypted", 3, &[]).await;
     let page = Page::read(&cluster);
-    let [encrypt, verify] = &page.commands("Encrypt the archive")[..] else { panic!("two blocks") };
-    let _archiver = start(&cluster, &page, encrypt).await;
+    let [keys, verify] = &page.commands("Encrypt the archive")[..] else { panic!("two blocks") };
+    let (archiver, flag) =
+        (page.commands("Start the archiver"), page.inline("Start the archiver", "--recipients-file"));
+    let _archiver = start(&cluster, &page, &format!("{keys}{} {}", archiver[0].trim_end(), flag[0])).await;
     stored(&page, "archive", put(&cluster.client(), "key").await).await;
     run(&page, verify).await;
     let refusal = page.try_run("etcdutl archive verify archive").await.expect_err("the key is needed");

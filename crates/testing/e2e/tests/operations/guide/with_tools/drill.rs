@@ -150,8 +150,7 @@ impl Site {
     }
 
     async fn encrypt(&self) {
-        let block = self.block("Encrypt the archive");
-        self.run(block.split_once("etcdctl").expect("a last command").0).await;
+        self.run(&self.block("Encrypt the archive")).await;
         let arguments = format!("{}, --interval=50ms", self.run("cat recipients.txt").await.trim());
         let line = self.page.blocks("Encrypt the archive", "yaml")[0].replace("age1…", &arguments);
         self.run(&format!("echo '{line}' | tee -a cluster/m?/etcd.yaml cluster/admin/common.yaml")).await;
