@@ -1,15 +1,18 @@
-//! Renders the manual's pages of flags and commands from `deploy/commands.json`, and that of metrics from the source.
+//! Renders the pages of flags and commands from `deploy/commands.json`, and of metrics and API errors from the source.
 //!
 //! A test keeps that file equal to the programs. This module only formats their help, and never rewords it.
 //! The pages of limits, findings and errors are prose: [`figures`] writes their numbers, and [`quotes`] checks them.
 
 mod figures;
+mod markdown;
 mod metrics;
 mod quotes;
 mod source;
+mod statuses;
 
 use crate::shell;
 use anyhow::{Context, Result};
+use markdown::{escape, row};
 use serde_json::Value;
 use std::fs;
 
@@ -91,7 +94,7 @@ pub fn check(problems: &mut Vec<String>) -> Result<()> {
             ));
         }
     }
-    quotes::check(problems)
+    quotes::check(&source::read(SOURCE)?, problems)
 }
 
 /// The path and the text of each page.
@@ -103,7 +106,8 @@ fn pages() -> Result<Vec<(&'static str, String)>> {
         Ok((page.path, render(page, program.with_context(|| format!("{SOURCE} has no program {}", page.program))?)))
     };
     let metrics = ("docs/reference/metrics.md", metrics_page(&metrics::all()?));
-    PAGES.iter().map(render).chain([Ok(metrics)]).chain(figures::pages()?.into_iter().map(Ok)).collect()
+    let statuses = ("docs/reference/api-errors.md", statuses::page()?);
+    PAGES.iter().map(render).chain([Ok(metrics), Ok(statuses)]).chain(figures::pages()?.into_iter().map(Ok)).collect()
 }
 
 fn metrics_page(metrics: &[metrics::Metric]) -> String {
@@ -189,12 +193,6 @@ fn flag_table(flags: &[&Value]) -> String {
     format!("| flag | default | meaning |\n|---|---|---|{}", rows.collect::<String>())
 }
 
-/// A table row after a line break. A `|` ends a cell even inside a code span.
-fn row(cells: &[&str]) -> String {
-    let cells: Vec<_> = cells.iter().map(|cell| cell.replace('|', "\\|").replace('\n', " ")).collect();
-    format!("\n| {} |", cells.join(" | "))
-}
-
 /// Splits help that was written for a terminal into blocks of prose and of code.
 ///
 /// A line is code if it is indented, begins with `$ `, or stands between "For example:" and the next sentence.
@@ -218,30 +216,6 @@ fn description(help: &str) -> Vec<String> {
     blocks.collect()
 }
 
-/// Escapes what Markdown would interpret, and keeps the help's own code spans.
-fn escape(help: &str) -> String {
-    let mut escaped = String::new();
-    let mut rest = help;
-    while let Some(letter) = rest.chars().next() {
-        let mut length = letter.len_utf8();
-        if let Some((code, _)) = rest.strip_prefix('`').and_then(|rest| rest.split_once('`')) {
-            length = code.len() + 2;
-            escaped += &rest[..length];
-        } else if rest.starts_with("--") {
-            // Outside a code span, mdBook turns two hyphens into a dash.
-            length = rest.find(|next: char| next != '-' && !next.is_ascii_alphanumeric()).unwrap_or(rest.len());
-            escaped += &format!("`{}`", &rest[..length]);
-        } else {
-            if "\\`*_<>[]#&~$".contains(letter) {
-                escaped.push('\\');
-            }
-            escaped.push(letter);
-        }
-        rest = &rest[length..];
-    }
-    escaped
-}
-
 /// The file omits empty fields.
 fn text<'a>(object: &'a Value, field: &str) -> &'a str {
     object[field].as_str().unwrap_or_default()
@@ -255,12 +229,6 @@ fn list<'a>(object: &'a Value, field: &str) -> &'a [Value] {
 mod tests {
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn markup_is_escaped_outside_code_spans() {
-        assert_eq!(escape("<key> or *, `a_<b>` with --dry-run. `"), r"\<key\> or \*, `a_<b>` with `--dry-run`. \`");
-        assert_eq!(row(&["`a|b`", "c|d\ne"]), "\n| `a\\|b` | c\\|d e |");
-    }
 
     #[test]
     fn examples_become_code_blocks() {

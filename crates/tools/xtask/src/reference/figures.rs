@@ -1,9 +1,9 @@
 //! Writes the values of limits and thresholds from the code into the sentences of the manual.
 //!
-//! Only the number is replaced, in the unit that the page gives it. Measurements and the results of formulas are not
-//! covered. A figure that is no longer found, in the page or in the code, is an error.
+//! Only the number is replaced, in the unit that the page gives it. Measurements are not covered, nor are formulas
+//! other than that of the shares. A figure that is no longer found, in the page or in the code, is an error.
 
-use super::source::{self, ERRORS, INSPECTION, LIMITS};
+use super::source::{self, ERRORS, INSPECTION, LIMITS, MEMORY};
 use anyhow::{Context, Result, bail};
 
 /// The words around a number, its module below `crates`, and the code that precedes its value there.
@@ -11,6 +11,8 @@ type Figure = (&'static str, &'static str, &'static str);
 
 const MEMBER: &str = "core/member/src/limits";
 const FLAGS: &str = "server/config/src/flags/table";
+const SHARES: &str = "server/fair/src/memory";
+const DESCRIPTORS: &str = "server/net/src/descriptors";
 const MACHINES: &str = "data/inspect/src/findings/machines";
 const SPACE: &str = "data/inspect/src/findings/space";
 
@@ -42,6 +44,26 @@ const IN_LIMITS: &[Figure] = &[
     ("requires a leader | {}", "server/proxy/src/watch/session", "FAILURE_TIMEOUT:"),
     ("{} without a member", "server/proxy/src/watch/session", "UNREACHABLE_TIMEOUT:"),
     ("long leases every {}", "server/config/src/settings", "LEASE_CHECKPOINT_INTERVAL:"),
+    ("the write-ahead log | {}", MEMBER, "LOG_SEGMENT_BYTES:"),
+    ("its alarm when 1/{}", "server/node/src/handle/maintenance", "FREE_SHARE:"),
+    ("{} times the size of the data", MEMBER, "data_bytes.saturating_mul("),
+    ("does not start with fewer than {}", DESCRIPTORS, "LIMIT_MIN:"),
+    ("one for each {}", DESCRIPTORS, "DATA_BYTES_PER_FILE:"),
+    ("peer ports | 1/{}", DESCRIPTORS, "(SPARE_MAX), (limit /"),
+    ("metrics ports | 1/{}", DESCRIPTORS, "(PEERS_MAX), (limit /"),
+    ("`prev_kv`, is limited to {}", "server/api/src/rpc/budget", "WHOLE_BYTES_MAX:"),
+];
+
+const IN_MEMORY: &[Figure] = &[
+    ("another limit, of at least {}", SHARES, "LIMIT_BYTES_MIN:"),
+    ("client connection for each {}", SHARES, "CONNECTION_BYTES:"),
+    ("**Allow {}", SHARES, "CONNECTION_BYTES:"),
+    ("{} % of the limit on", SPACE, "INDEX_WARNING:"),
+    ("It holds at least {}", SHARES, "REQUESTS_MIN:"),
+    ("gRPC requests above {}", "server/grpc/src/request_memory", "SHORT_BYTES_MAX:"),
+    ("bodies above {}", "server/fair/src/scheduler/holding", "EXEMPT_BYTES:"),
+    ("watches at the gateway: {}", "server/grpc/src/request_memory", "PLAIN_BYTES:"),
+    ("open request at the gateway: {}", "server/gateway/src/lib", "CONNECTION_BYTES:"),
 ];
 
 const IN_INSPECTION: &[Figure] = &[
@@ -58,15 +80,31 @@ const IN_INSPECTION: &[Figure] = &[
     ("renewing it. | within {}", MACHINES, "CERTIFICATE_CRITICAL_SECONDS:"),
     ("no archive of the last {}", "data/inspect/src/findings/production", "ARCHIVE_SECONDS_MAX:"),
     ("no snapshot of the last {}", "data/inspect/src/findings/production", "SNAPSHOT_SECONDS_MAX:"),
+    ("has changed at least {}", "data/inspect/src/findings/availability", "LEADER_CHANGES_MIN:"),
+    ("{} times an hour", "data/inspect/src/findings/availability", "LEADER_CHANGES_MIN:"),
+    ("Half of the syncs exceed {}", MACHINES, ".0, 0.5,"),
+    ("a tenth {}", MACHINES, ".0, 0.1,"),
+    ("a hundredth {}", MACHINES, ".0, 0.01,"),
+    ("round trip exceeds {}", MACHINES, "ROUND_TRIP_SECONDS_MAX:"),
+    ("from the others by more than {}", MACHINES, "CLOCK_SECONDS_MAX:"),
+    ("{} changes, a member counts", "server/api/src/rpc/inspect", "HISTORY_CHANGES_MAX:"),
+    ("only the latest {}", "core/store/src/history", "CHANGES_PER_KEY_MIN:"),
 ];
 
-const IN_ERRORS: &[Figure] = &[("together would exceed {}", "core/store/src/auth/state", "PROPOSED_BYTES_MAX:")];
+const IN_ERRORS: &[Figure] = &[
+    ("A name exceeds {}", "core/bolt/src/lib", "KEY_BYTES_MAX:"),
+    ("together would exceed {}", "core/store/src/auth/state", "PROPOSED_BYTES_MAX:"),
+];
+
+const MIB: f64 = 1024.0 * 1024.0;
 
 /// The size of each unit. The code has bytes, seconds and fractions.
-const UNITS: [(&str, f64); 7] = [
+const UNITS: [(&str, f64); 9] = [
     (" KiB", 1024.0),
-    (" MiB", 1024.0 * 1024.0),
+    (" MiB", MIB),
     (" GiB", 1024.0 * 1024.0 * 1024.0),
+    (" MB", 1e6),
+    (" ms", 0.001),
     (" minute", 60.0),
     (" hour", 3600.0),
     (" day", 86_400.0),
@@ -76,16 +114,42 @@ const UNITS: [(&str, f64); 7] = [
 /// The path of each page, and its text with the current figures.
 pub fn pages() -> Result<Vec<(&'static str, String)>> {
     let mut pages = Vec::new();
-    for (path, figures) in [(LIMITS, IN_LIMITS), (INSPECTION, IN_INSPECTION), (ERRORS, IN_ERRORS)] {
+    for (path, figures) in [(LIMITS, IN_LIMITS), (INSPECTION, IN_INSPECTION), (ERRORS, IN_ERRORS), (MEMORY, IN_MEMORY)]
+    {
         let mut page = source::read(path)?;
         for (words, module, name) in figures {
             let value = value(&source::read(&format!("crates/{module}.rs"))?, name)
                 .with_context(|| format!("crates/{module}.rs has no number after `{name}`: update {}", file!()))?;
             page = replace(&page, words, value).with_context(|| format!("cannot write the figures of {path}"))?;
         }
+        if path == MEMORY {
+            let request_bytes = value(&source::read(&format!("crates/{FLAGS}.rs"))?, "\"max-request-bytes\", Uint,");
+            let code = source::read(&format!("crates/{SHARES}.rs"))?;
+            page = request_bytes.and_then(|bytes| shares(&page, &code, bytes)).with_context(|| {
+                format!("{path} needs one row for each share of crates/{SHARES}.rs: correct it, or update {}", file!())
+            })?;
+        }
         pages.push((path, page));
     }
     Ok(pages)
+}
+
+/// Writes the sizes into the table of shares, by the formula of `Share::bytes_at`. `None` if the rows are not the shares.
+fn shares(page: &str, code: &str, request_bytes: f64) -> Option<String> {
+    let table = page.split("\n\n").find(|block| block.starts_with("| share | holds | with 512 MiB | full size |"))?;
+    let mut rows: Vec<_> = table.lines().map(String::from).collect();
+    let (part, least) = (512.0 * MIB / value(code, "PARTS:")?, request_bytes * value(code, "REQUESTS_MIN:")?);
+    let size = |bytes: f64| if bytes.is_finite() { format!("{} MiB", number(bytes / MIB)) } else { "unlimited".into() };
+    let declarations: Vec<_> = code.split("\npub static ").skip(1).collect();
+    for declaration in &declarations {
+        let (name, arguments) = declaration.split_once("Share::new(\"")?.1.split_once("\", ")?;
+        let full = if arguments.starts_with("UNLIMITED,") { f64::INFINITY } else { value(arguments, "")? };
+        let limited = (part * value(arguments, ",")?).max(least).min(full);
+        let row = rows.iter_mut().find(|row| row.starts_with(&format!("| `{name}` |")))?;
+        let [share, holds, _, _, effect] = row.split(" | ").collect::<Vec<_>>()[..] else { return None };
+        *row = [share, holds, &size(limited), &size(full), effect].join(" | ");
+    }
+    (rows.len() == declarations.len() + 2).then(|| page.replace(table.trim_end(), &rows.join("\n")))
 }
 
 /// Evaluates the product or the shift that follows the first occurrence of `name`.
@@ -93,7 +157,8 @@ fn value(code: &str, name: &str) -> Option<f64> {
     let mut lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
     let rest = lines.find_map(|line| line.split_once(name))?.1.rsplit(" = ").next()?.trim();
     let rest = rest.trim_start_matches("Duration::from_secs(");
-    let expression = rest.split([';', ',']).next()?.trim_end_matches(')').replace(['_', '"'], "");
+    let expression =
+        rest.split([';', ',', ']']).next()?.split(").").next()?.trim_end_matches(')').replace(['_', '"'], "");
     let (factors, shift) = expression.split_once(" << ").unwrap_or((&expression, "0"));
     let product: Option<f64> = factors.split(" * ").map(|factor| factor.parse::<f64>().ok()).product();
     Some(product? * 2f64.powi(shift.parse().ok()?))
@@ -114,16 +179,32 @@ fn replace(page: &str, words: &str, value: f64) -> Result<String> {
     }
     let [(start, end)] = places[..] else { bail!("\"{words}\" must occur exactly once: update {}", file!()) };
     let unit = UNITS.iter().find(|(name, _)| line[end..].starts_with(name)).map_or(1.0, |(_, size)| *size);
-    let mut number = ((value / unit * 1000.0).round() / 1000.0).to_string();
+    Ok([&page[..start], &number(value / unit), &page[end..]].concat())
+}
+
+fn number(value: f64) -> String {
+    let mut number = ((value * 1000.0).round() / 1000.0).to_string();
     for comma in (1..number.find('.').unwrap_or(number.len())).rev().skip(2).step_by(3) {
         number.insert(comma, ',');
     }
-    Ok([&page[..start], &number, &page[end..]].concat())
+    number
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_share_has_one_row_with_its_sizes() {
+        let code =
+            "PARTS: 64;\nREQUESTS_MIN: 6;\npub static A: Share = Share::new(\"a\", 1 << 30, 2).with_reserve(4, 1);";
+        let page = |sizes| format!("| share | holds | with 512 MiB | full size | |\n|-|\n| `a` | b | {sizes} | c |\n");
+        let old = page("1 | 2");
+        assert_eq!(shares(&old, code, MIB), Some(page("16 MiB | 1,024 MiB")));
+        assert_eq!(shares(&old, &code.replace("1 << 30", "UNLIMITED"), 3.0 * MIB), Some(page("18 MiB | unlimited")));
+        assert_eq!(shares(&old.replace("`a`", "`renamed`"), code, MIB), None);
+        assert_eq!(shares(&(old + "| `removed` |"), code, MIB), None);
+    }
 
     #[test]
     fn only_known_forms_have_a_value() {

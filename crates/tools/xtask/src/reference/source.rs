@@ -9,6 +9,7 @@ use std::process::Command;
 pub const ERRORS: &str = "docs/reference/errors.md";
 pub const INSPECTION: &str = "docs/reference/inspection.md";
 pub const LIMITS: &str = "docs/reference/limits.md";
+pub const MEMORY: &str = "docs/reference/memory.md";
 
 /// The text of a file of the project.
 pub fn read(path: &str) -> Result<String> {
