@@ -60,7 +60,7 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
 
     members.iter_mut().filter(|member| is_added(member)).for_each(|member| member.name.clone_from(&host.name));
     let settings = texts::joining(settings, &texts::initial_cluster(&members))?;
-    update::follow_members(&folders, &members)?;
+    update::follow_members(&folders, &members, warn)?;
     files::create_folder(&folder, || issue::write_member(admin, &folder, host, &settings, &Names::new(), warn))?;
     let mut others = folders.iter().flat_map(|folder| &folder.names);
     if let Some(parent) = others.find(|other| names.iter().any(|own| tls::is_below(own, other))) {

@@ -196,6 +196,8 @@ pub enum Warning {
     Skipped(PathBuf, Skip),
     /// Without the cluster, only the removals in the admin folder are known.
     RemovalsUnknown,
+    /// This file has none of these URLs of the members.
+    EndpointsKept(PathBuf, Vec<String>),
     /// These members know no revocations.
     NotEnforced(Vec<String>),
     /// This member has not answered, and may lack the revocation.
@@ -253,6 +255,12 @@ impl fmt::Display for Warning {
             Warning::RemovalsUnknown => out.write_str(
                 "no quorum answers, so removals with etcdctl are unknown. Do not hand out the folder of a removed \
                  member or a deleted user",
+            ),
+            Warning::EndpointsKept(path, urls) => write!(
+                out,
+                "{} names no member, and is unchanged. Unless it names a tunnel or a load balancer, write {} into it",
+                path.display(),
+                urls.join(",")
             ),
             Warning::NotEnforced(names) => {
                 write!(out, "etcd or an older Quorate runs on {}, and accepts revoked certificates", list(names))

@@ -82,7 +82,7 @@ pub async fn remove_member(admin: &Admin, name: &str, warn: Warn<'_>) -> Result<
         return Err(Error::Argument(format!("there is no host {name}; `etcdctl member list` has the names")));
     }
     warn_of_gaps(admin, &running, warn)?;
-    update::follow_members(&folders::all(admin, Some(&running), &drop)?, &running.members)?;
+    update::follow_members(&folders::all(admin, Some(&running), &drop)?, &running.members, warn)?;
     Ok(running.members.len())
 }
 

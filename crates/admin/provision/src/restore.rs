@@ -8,7 +8,7 @@ use archive::read::Restored;
 use archive::{Credentials, Retain};
 use tls::{HolderKind, Issuer, LEDGER_FILE, Ledger};
 
-use crate::admin::{Admin, LIFETIME_DEFAULT, authority_name, endpoints, issuer_file, set_endpoints, write_authority};
+use crate::admin::{Admin, LIFETIME_DEFAULT, authority_name, endpoints, issuer_file, write_authority};
 use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::folders::{self, Folder};
@@ -17,6 +17,7 @@ use crate::init::archive_location;
 use crate::issue::{self, Names};
 use crate::settings::Settings;
 use crate::texts;
+use crate::update::follow_endpoints;
 
 /// The beginning of 2026, from which [`first_revision`] counts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
@@ -248,10 +249,7 @@ impl<'a> Layout<'a> {
                 return Err(Error::Argument(format!("{} is the folder of an application; rename it", path.display())));
             }
             copy_files(path, &folder, &|_| true)?;
-            // Other URLs are those of a tunnel or a load balancer.
-            if endpoints(path)?.iter().any(|url| endpoints(&old.path).is_ok_and(|former| former.contains(url))) {
-                set_endpoints(&folder, &urls)?;
-            }
+            follow_endpoints(&folder, &[endpoints(&old.path).unwrap_or_default(), urls.clone()].concat(), &urls, warn)?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Brings the folders of a cluster up to date.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use proto::etcdserverpb::Member;
@@ -79,7 +79,9 @@ pub fn renew_folders(
     changes: &Changes,
     warn: Warn<'_>,
 ) -> Result<Renewed> {
-    follow_members(&folders, running.map_or(&[], |it| &it.members))?;
+    if let Some(running) = running {
+        follow_members(&folders, &running.members, warn)?;
+    }
     if running.is_none_or(|it| it.users.is_none()) && folders.iter().any(|it| it.path != admin.path) {
         warn(Warning::RemovalsUnknown);
     }
@@ -123,13 +125,10 @@ fn renew_host(
 
 /// Writes the member list into the folders of clients, and of members that have started. If a member's folder is
 /// installed again after a lost disk, it then joins, and cannot begin an empty cluster.
-pub fn follow_members(folders: &[Folder], members: &[Member]) -> Result<()> {
+pub fn follow_members(folders: &[Folder], members: &[Member], warn: Warn<'_>) -> Result<()> {
     let current = all_client_urls(members);
     for Folder { path, .. } in folders.iter().filter(|folder| folder.is_client()) {
-        // Other URLs are those of a tunnel or a load balancer.
-        if endpoints(path).is_ok_and(|urls| urls.iter().any(|url| current.contains(url))) {
-            set_endpoints(path, &current)?;
-        }
+        follow_endpoints(path, &current, &current, warn)?;
     }
     for (path, old) in folders.iter().filter_map(|folder| Some((&folder.path, folder.settings.as_ref()?))) {
         if members.iter().any(|member| !member.client_urls.is_empty() && old.get("name") == Some(&member.name)) {
@@ -139,6 +138,16 @@ pub fn follow_members(folders: &[Folder], members: &[Member]) -> Result<()> {
             }
         }
     }
+    Ok(())
+}
+
+/// Gives a client's folder the `new` URLs if it has a `known` one. Others can be those of a tunnel or a load balancer, or
+/// of members that have all moved, and only the operator can tell.
+pub fn follow_endpoints(folder: &Path, known: &[String], new: &[String], warn: Warn<'_>) -> Result<()> {
+    if endpoints(folder).is_ok_and(|urls| urls.iter().any(|url| known.contains(url))) {
+        return set_endpoints(folder, new);
+    }
+    warn(Warning::EndpointsKept(folder.join("endpoints"), new.to_vec()));
     Ok(())
 }
 

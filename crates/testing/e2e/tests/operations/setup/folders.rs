@@ -102,6 +102,7 @@ async fn the_operators_tunnel_is_not_given_to_applications() {
     );
     let output = setup.admin(&commands).await;
     assert!(output.contains("those of the running cluster"), "{output}");
+    assert!(output.contains("admin/endpoints names no member") && !output.contains("app/endpoints"), "{output}");
 }
 
 #[tokio::test]
