@@ -103,7 +103,8 @@ pub fn next_step(output: &Path, bump_revision: Option<u64>) -> String {
          larger one, or use `etcdutl cluster restore`. "
     });
     format!(
-        "Wrote {}. {again}Restore it on every member, and add that member's --name, --initial-cluster and \
+        "Wrote {}. {again}For a cluster from `cluster init`, give it to `etcdutl cluster restore`. Otherwise \
+         restore it on every member, and add that member's --name, --initial-cluster and \
          --initial-advertise-peer-urls, an empty --data-dir, and one new --initial-cluster-token for all. Put \
          that token into their configuration too:\n  \
          etcdutl snapshot restore {}{bump}",

@@ -21,7 +21,10 @@ pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<
     }
     let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
-    let backup = backup_advice(archive);
+    let mut backup = backup_advice(archive);
+    if archive.is_some() {
+        backup += "\nEncrypt the backup before the first start (docs/guides/backup.md, \"Encrypt the archive\").";
+    }
     out::line(&format!(
         "Wrote {}, with folders for {}, and admin for you.\n\
          Keep them private. Only admin has the keys of the authorities, and no host can replace it.\n\
@@ -132,7 +135,8 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
         "Removed {name}, and revoked the certificates of its host.\n\n\
          1. Stop its member, and delete its folder. If the host was stolen, also run `etcdutl cluster rotate`.\n   \
          If it had credentials of an archive, replace them: they can still delete it.\n\
-         2. Give each host the etcd.yaml of its folder, and each application its file `endpoints`.\n\
+         2. Give each host the lines `initial-cluster` and `initial-cluster-state` of the etcd.yaml in its folder.\n   \
+         Give each application its file `endpoints`.\n\
          3. Replace your backup of the admin folder, and load the new endpoints:\n\n     . {}",
         word(&admin.path().join("env")),
     ))
@@ -203,7 +207,10 @@ fn folders(renewed: &Renewed) -> String {
     lines
         + match renewed.has_current_members {
             true => "Lists of members in these folders are now those of the running cluster.\n",
-            false => "The cluster does not answer, so the lists of members in these folders are unchanged.\n",
+            false => {
+                "The cluster does not answer, so the lists of members in these folders are unchanged.\n\
+                      If it has moved, write its new URLs into admin/endpoints, and repeat this command.\n"
+            }
         }
 }
 

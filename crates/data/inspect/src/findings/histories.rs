@@ -160,8 +160,9 @@ fn keep(cluster: &Cluster<'_>, kept: &Side<'_>, lost: &Side<'_>) -> (String, Str
     };
     if !has_quorum {
         let advice = format!(
-            "{stop}. If {0} then has no leader, stop all members. Start {0} once with this flag, and then add the others \
-             as new members, as in \"The majority is lost\" in docs/guides/repair.md",
+            "{stop}. If {0} then has no leader, stop all members. Start {0} once with this flag, or with \
+             \"force-new-cluster: true\" if it has a configuration file. Then add the others as new members, as in \
+             \"The majority is lost\" in docs/guides/repair.md",
             kept.newest(lost).0.name
         );
         return (advice, "etcd FLAGS --force-new-cluster".to_owned());

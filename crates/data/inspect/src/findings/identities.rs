@@ -24,9 +24,10 @@ pub(super) fn for_folders(members: &[MemberSurvey], mut finding: Finding) -> Fin
         if finding.command.contains(" member add NAME") {
             "etcdutl cluster add-member NAME=HOST".clone_into(&mut finding.command);
         } else if finding.advice.contains("member replace") {
-            finding
-                .advice
-                .insert_str(0, "A lost or stolen host needs `etcdutl cluster remove-member`, and then `add-member`. ");
+            // The first sentence has the cause, and the last one leads to the command.
+            let last = finding.advice.rfind(". ").map_or(0, |end| end + 2);
+            let hint = "A lost or stolen host needs `etcdutl cluster remove-member`, and then `add-member`. ";
+            finding.advice.insert_str(last, hint);
         }
     }
     finding
