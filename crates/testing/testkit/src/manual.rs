@@ -71,7 +71,7 @@ impl Page {
     /// Reads the guides for operators as one page.
     pub fn read(cluster: &Cluster) -> Page {
         let mut page = Page::named("repair.md", cluster);
-        let names = ["members", "backup", "tls", "certificates", "authentication", "migration", "setup"];
+        let names = ["members", "backup", "tls", "certificates", "authentication", "migration", "setup", "by-hand"];
         page.text.extend(names.map(|name| guide(&format!("{name}.md"))));
         page
     }

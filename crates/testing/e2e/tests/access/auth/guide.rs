@@ -1,4 +1,4 @@
-//! Runs the commands of docs/guides/authentication.md, and compares their output with the page.
+//! Runs the commands for users in authentication.md and by-hand.md, and compares their output with the pages.
 //!
 //! Only addresses, timeouts and the directory `/etc/etcd` are changed.
 
@@ -6,7 +6,7 @@ use super::fixture::{Fixture, ours};
 use testkit::manual::{self, Page};
 
 /// The passwords, the key and the value on the page.
-const SECRETS: [&str; 5] = ["root-secret", "alice-secret", "new-secret", "/app/greeting", "hello"];
+const SECRETS: [&str; 6] = ["root-secret", "bob-secret", "alice-secret", "new-secret", "/app/greeting", "hello"];
 
 /// A reader of the page, with a new cluster of one member.
 struct Reader {
@@ -19,7 +19,7 @@ impl Reader {
         let mut fixture = Fixture::plan(title, ours(1), &[]);
         SECRETS.iter().for_each(|secret| fixture.audit.add_secret(secret));
         fixture.start_all().await;
-        let page = Page::named("authentication.md", &fixture.cluster);
+        let page = Page::read(&fixture.cluster);
         Reader { fixture, page }
     }
 
@@ -31,6 +31,12 @@ impl Reader {
 
     async fn run(&self, commands: &str) -> Result<String, String> {
         self.page.try_run(&self.localise(commands)).await
+    }
+
+    /// That section expects the credentials of `root` in the environment.
+    async fn change_users(&mut self) {
+        self.page.environment.push(("ETCDCTL_USER".to_owned(), "root:root-secret".to_owned()));
+        self.follow("Change users and roles").await;
     }
 
     /// Runs a section in which every block of commands is followed by its output.
@@ -61,10 +67,10 @@ impl Reader {
 
 #[tokio::test]
 async fn the_example_works_as_written() {
-    let reader = Reader::start("guide").await;
+    let mut reader = Reader::start("guide").await;
     reader.follow("Enable authentication").await;
     reader.follow("Log in with a certificate").await;
-    reader.follow("Change users and roles").await;
+    reader.change_users().await;
     reader.fixture.finish().await;
 }
 
@@ -85,7 +91,7 @@ mod with_tools {
         let token = reader.fixture.anonymous(0).authenticate("alice", "alice-secret").await.expect("a token");
         assert_eq!(token.split('.').count(), 3, "a JSON Web Token");
 
-        reader.follow("Change users and roles").await;
+        reader.change_users().await;
         reader.fixture.finish().await;
     }
 

@@ -31,7 +31,9 @@ async fn replace_lost(page: Page, mut cluster: Cluster, scheme: &str) {
     let output = cluster.members[2].output();
     assert!(output.lines().next_back().is_some_and(|last| last.contains("has already been bootstrapped")), "{output}");
 
-    let [list, replace, start, check] = &page.commands("A member has lost its data")[..] else { panic!("four blocks") };
+    let [list, replace, start, check] = &page.commands("Replace a member without data")[..] else {
+        panic!("four blocks")
+    };
     let members = page.run(list).await;
     let lost = members.lines().find(|line| line.contains(&cluster.members[2].peer_url())).expect("it is listed");
     let id = lost.split(',').next().expect("an id");
@@ -62,7 +64,7 @@ async fn add_removed(page: Page, mut cluster: Cluster, scheme: &str) {
     })
     .await;
 
-    let [aside, add, start, promote, delete] = &page.commands("The wrong member was removed")[..] else {
+    let [aside, add, start, promote, delete] = &page.commands("Add a removed member again")[..] else {
         panic!("five blocks")
     };
     page.run_at(&mut cluster.members[2], aside).await;

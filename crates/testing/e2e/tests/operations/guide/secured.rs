@@ -1,4 +1,4 @@
-//! A cluster with the certificates of tls.md and the user `root` of authentication.md.
+//! A cluster with the certificates of tls.md and the user `root` of by-hand.md.
 
 use client::{Pair, Tls};
 use testkit::Cluster;

@@ -40,7 +40,7 @@ async fn an_archive_is_stored_in_s3() {
 async fn the_archiver_uses_the_variables_of_a_snapshot() {
     let (cluster, mut page) = secured::start(Cluster::plan("secured-archive", 3, &[])).await;
     page.environment.clear();
-    let save = &page.commands("With TLS and users")[0];
+    let save = &page.commands("Back up with TLS and users")[0];
     let exports: String = save.split_inclusive('\n').filter(|line| line.starts_with("export ")).collect();
     let run = (1..=3).fold(page.commands("Start the archiver")[0].clone(), |block, number| {
         block.replace(&format!("10.0.0.{number}:2379"), &format!("https://10.0.0.{number}:2379"))

@@ -8,7 +8,7 @@ async fn a_backup_is_restored_on_all_machines() {
     let (cluster, mut page) = secured::start(Cluster::plan("secured-backup", 3, &[])).await;
     // The commands must set all variables themselves.
     let environment = std::mem::take(&mut page.environment);
-    let _cluster = back_up_and_restore(cluster, &page, &page.commands("With TLS and users")[0]).await;
+    let _cluster = back_up_and_restore(cluster, &page, &page.commands("Back up with TLS and users")[0]).await;
     page.environment = environment;
     assert!(page.run("etcdctl auth status").await.contains("Authentication Status: true"));
 }
@@ -23,5 +23,5 @@ async fn without_a_quorum_a_certificate_or_a_restart_allows_a_backup() {
     assert!(page.run(as_root).await.contains("may be stale"));
     cluster.members[0].kill();
     cluster.members[0].start();
-    assert!(page.run(&page.commands("With TLS and users")[0]).await.contains("has no leader"));
+    assert!(page.run(&page.commands("Back up with TLS and users")[0]).await.contains("has no leader"));
 }

@@ -151,7 +151,7 @@ impl Site {
 
     async fn encrypt(&self) {
         self.run(&self.block("Encrypt the archive")).await;
-        let arguments = format!("{}, --interval=50ms", self.run("cat recipients.txt").await.trim());
+        let arguments = format!("{}, --retain=30d, --interval=50ms", self.run("cat recipients.txt").await.trim());
         let line = self.page.blocks("Encrypt the archive", "yaml")[0].replace("age1…", &arguments);
         self.run(&format!("echo '{line}' | tee -a cluster/m?/etcd.yaml cluster/admin/common.yaml")).await;
     }
