@@ -237,6 +237,13 @@ impl<'a> Layout<'a> {
     fn copy_clients(&self, admin: &Admin, users: &[Vec<u8>], warn: Warn<'_>) -> Result<()> {
         let Some(old) = self.admin else { return Ok(()) };
         let (urls, ledger) = (admin.endpoints()?, admin.ledger()?);
+        // The operator's endpoints can be those of a tunnel, so they count only without the folders of the members.
+        let mut known: Vec<_> =
+            configurations(&self.folders).flat_map(|(_, text)| client_urls(text)).map(str::to_owned).collect();
+        if known.is_empty() {
+            known = endpoints(&old.path).unwrap_or_default();
+        }
+        known.extend_from_slice(&urls);
         for Folder { path, holder, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
             if ledger.is_revoked(holder) {
                 warn(Warning::Skipped(path.clone(), Skip::Revoked(holder.clone())));
@@ -249,7 +256,7 @@ impl<'a> Layout<'a> {
                 return Err(Error::Argument(format!("{} is the folder of an application; rename it", path.display())));
             }
             copy_files(path, &folder, &|_| true)?;
-            follow_endpoints(&folder, &[endpoints(&old.path).unwrap_or_default(), urls.clone()].concat(), &urls, warn)?;
+            follow_endpoints(&folder, &known, &urls, warn)?;
         }
         Ok(())
     }

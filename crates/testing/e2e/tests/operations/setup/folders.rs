@@ -103,6 +103,13 @@ async fn the_operators_tunnel_is_not_given_to_applications() {
     let output = setup.admin(&commands).await;
     assert!(output.contains("those of the running cluster"), "{output}");
     assert!(output.contains("admin/endpoints names no member") && !output.contains("app/endpoints"), "{output}");
+
+    let restore = format!(
+        "etcdutl cluster add-client far --prefix /far/; cp cluster/admin/endpoints cluster/far
+        etcdctl --endpoints {url} snapshot save s.db; etcdutl cluster restore s.db --output new -y m1=127.0.0.2
+        test $(cat new/far/endpoints) = {url}/; test $(cat new/app/endpoints) = https://127.0.0.2:2379"
+    );
+    assert!(setup.admin(&restore).await.contains("far/endpoints names no member"));
 }
 
 #[tokio::test]
