@@ -100,11 +100,11 @@ pub fn next_step(output: &Path, bump_revision: Option<u64>) -> String {
     let bump = bump_revision.map(|bump| format!(" --bump-revision {bump} --mark-compacted")).unwrap_or_default();
     let again = bump_revision.map_or("", |_| {
         "If this data has been restored before, clients may have seen revisions beyond the bump below. Then choose a \
-         larger one, or use `etcdutl cluster restore`. "
+         larger one. "
     });
     format!(
-        "Wrote {}. {again}For a cluster from `cluster init`, give it to `etcdutl cluster restore`. Otherwise \
-         restore it on every member, and add that member's --name, --initial-cluster and \
+        "Wrote {}. {again}For a cluster from `cluster init`, give the file to `etcdutl cluster restore`. \
+         Otherwise restore it on every member, and add that member's --name, --initial-cluster and \
          --initial-advertise-peer-urls, an empty --data-dir, and one new --initial-cluster-token for all. Put \
          that token into their configuration too:\n  \
          etcdutl snapshot restore {}{bump}",

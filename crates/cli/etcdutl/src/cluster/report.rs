@@ -14,6 +14,8 @@ use provision::{
 use syntax::shell_word;
 
 const COPY_AUTHORITY: &str = "Give each host the files in `authority` of its own folder above, and keep their owner.";
+const COPY_LISTS: &str = "Give each host the lines `initial-cluster` and `initial-cluster-state` of the etcd.yaml in its \
+    folder.\n   Give each application its file `endpoints`.";
 
 pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<&str>) -> Result<()> {
     if let Some(advice) = size_advice(hosts.len() as u64) {
@@ -85,8 +87,8 @@ fn size_advice(members: u64) -> Option<String> {
     match members {
         1 => Some("a single member tolerates no failure. Use 3, 5 or 7, except for development".to_owned()),
         _ if members.is_multiple_of(2) => Some(format!(
-            "{members} members need a quorum of {quorum} and tolerate {failures}, no more than {}. An even number can \
-             also split into halves without a quorum. Use 3, 5 or 7",
+            "{members} members need a quorum of {quorum} and tolerate {failures}, no more than {} would. An even number \
+             can also split into halves without a quorum. Use 3, 5 or 7",
             members - 1
         )),
         _ => None,
@@ -98,7 +100,8 @@ pub fn added_member(admin: &Admin, host: &Host, AddedMember { folder, members }:
         if members.is_multiple_of(2) { "\n\nThe number of members is even. Add or remove one more." } else { "" };
     out::line(&format!(
         "Added {} as a learner, and wrote {}. It gets its vote when it has caught up.\n\n{}\n\
-         2. Load the new endpoints, and check the cluster:\n\n     . {}\n     etcdctl doctor --production{even}",
+         2. Load the new endpoints, and check the cluster:\n\n     . {}\n     etcdctl doctor --production\n\n\
+         3. {COPY_LISTS}{even}",
         host.name,
         folder.display(),
         start_steps(&[(host, folder.as_path())]),
@@ -133,10 +136,9 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
     size_advice(members as u64).iter().for_each(|advice| out::warning(advice));
     out::line(&format!(
         "Removed {name}, and revoked the certificates of its host.\n\n\
-         1. Stop its member, and delete its folder. If the host was stolen, also run `etcdutl cluster rotate`.\n   \
+         1. Stop and disable its member, and delete its folder. If the host was stolen, also run `etcdutl cluster rotate`.\n   \
          If it had credentials of an archive, replace them: they can still delete it.\n\
-         2. Give each host the lines `initial-cluster` and `initial-cluster-state` of the etcd.yaml in its folder.\n   \
-         Give each application its file `endpoints`.\n\
+         2. {COPY_LISTS}\n\
          3. Replace your backup of the admin folder, and load the new endpoints:\n\n     . {}",
         word(&admin.path().join("env")),
     ))
