@@ -145,6 +145,9 @@ async fn failed_requests_on_a_hung_disk(program: PathBuf) {
     let disk = cluster.members[0].slow_disk();
     let cluster = start(cluster).await;
     disk.hang(&cluster.members[0].data);
+    // A follower of etcd applies a committed entry while it writes it, so a put can succeed until a write hangs.
+    cluster.members[2].client().kv().put("k", "v").await.expect("the others are a quorum");
+    until("a write hangs", async || (disk.affected_calls() > 0).then_some(())).await;
     expect_failed_puts(&cluster.members[0]).await;
     disk.release();
 }
