@@ -121,6 +121,9 @@ mod with_tools {
         cluster.members[2].flags(&["--max-learners=3"]);
         let replace = format!("`etcdctl member replace {:x} {}`", cluster.id(2).await, cluster.members[2].peer_url());
         operator.replace(&replace, &mut cluster, 2).await;
+        // A member can be promoted before it has published its name.
+        until("it has its name", async || operator.etcdctl("member list").await.stdout.contains("m3").then_some(()))
+            .await;
         assert!(!operator.paste(status).await.expect(1, &["m3"]).stdout.contains("differs"));
     }
 
