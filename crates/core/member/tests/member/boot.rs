@@ -172,7 +172,7 @@ fn the_marker_of_a_rollback_refuses_only_a_log_that_lacks_the_entries() {
     }
     mark(&disk, Term(2), Index(25));
     disk.open(dirs::ROLLED_BACK, OpenMode::ReadWrite).unwrap().truncate(3).unwrap();
-    assert!(refusal(&disk).contains(dirs::ROLLED_BACK), "an incomplete marker counts");
+    assert!(refusal(&disk).contains("lacks entries that it has acknowledged"), "an incomplete marker counts");
     mark(&disk, Term(2), Index(2));
     open(&disk);
     assert!(!boot::rollback::is_marked(&disk).unwrap());
