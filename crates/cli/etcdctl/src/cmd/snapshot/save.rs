@@ -66,8 +66,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let freshness = checked.map_err(|cancelled| cancelled.failure(""))?;
     cancellation.set_timeout(session.given_timeout(matches));
     let version = download(&session, endpoint, &mut part, &mut cancellation).await?;
-    if freshness.is_err()
-        && let Some(kept) = part.keep_better_target()?
+    if let Err(cause) = &freshness
+        && let Some(kept) = part.keep_better_target(cause == freshness::UNCHECKED_LEARNER)?
     {
         log::line(
             "warn",

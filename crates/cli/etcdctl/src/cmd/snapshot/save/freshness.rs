@@ -14,6 +14,10 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// The interval at which a learner is asked for its position.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The result for every learner that runs etcd, also a healthy one.
+pub const UNCHECKED_LEARNER: &str =
+    "could not be checked, because it is a learner and the position of its leader is unknown";
+
 /// Checks the only endpoint of the session. After success, a new snapshot has all writes from before the check.
 ///
 /// # Errors
@@ -51,8 +55,7 @@ async fn confirm_voter(client: &Client, limit: Duration) -> Result<(), String> {
 /// A learner refuses linearizable reads, so it must reach the leader's commit index. `limit` applies to each step.
 async fn confirm_learner(session: &Session, mut applied: u64, limit: Duration) -> Result<(), String> {
     let committed = commit_index(session, limit).await;
-    let committed =
-        committed.ok_or("could not be checked, because it is a learner and the position of its leader is unknown")?;
+    let committed = committed.ok_or(UNCHECKED_LEARNER)?;
     let catch_up = async {
         while applied < committed {
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use std::{fs, io};
 
 use cmdline::fail::{Exit, Failure, Result};
-use offline::Status;
 use syntax::go::system_error;
 use tokio::fs::{File, OpenOptions};
 use tokio::io::{AsyncWriteExt, BufWriter};
@@ -86,18 +85,32 @@ impl Part {
         synced.map_err(|error| failed(format!("could not fsync snapshot: {}", self.error("sync", &error))))
     }
 
-    /// Moves the target aside, and returns its new name. It may be the last good backup. One that is equal or has a lower
-    /// revision is not kept, so that a job which repeats during an outage does not fill the disk.
-    pub fn keep_better_target(&self) -> Result<Option<PathBuf>> {
-        let status = |path| offline::status(path, Some(Duration::ZERO)).ok();
-        let is_superseded = |(old, new): (Status, Status)| old == new || old.revision < new.revision;
+    /// Moves the target aside, and returns its new name. It may be the last good backup. One that this file continues is
+    /// not kept, so that a job which repeats during an outage does not fill the disk.
+    ///
+    /// `is_routine` says that every run of the job has this doubt. Without evidence, only the first file is then kept.
+    pub fn keep_better_target(&self, is_routine: bool) -> Result<Option<PathBuf>> {
         let has_data = fs::metadata(&self.target).is_ok_and(|it| it.is_file() && it.len() > 0);
-        if !has_data || status(&self.target).zip(status(&self.path)).is_some_and(is_superseded) {
+        let name = |number: u64| self.target.with_added_extension(format!("kept-{number}"));
+        if !has_data || self.continues_target().unwrap_or_else(|| is_routine && name(1).exists()) {
             return Ok(None);
         }
-        let mut names = (1..u64::MAX).map(|number| self.target.with_added_extension(format!("kept-{number}")));
-        let kept = names.find(|name| !name.exists()).expect("a directory has fewer files");
+        let kept = (1..u64::MAX).map(name).find(|name| !name.exists()).expect("a directory has fewer files");
         rename(&self.target, &kept).map(|()| Some(kept))
+    }
+
+    /// Whether this file has all changes of the target. `None` if a compaction has removed the evidence.
+    fn continues_target(&self) -> Option<bool> {
+        let (files, at_once) = ([&self.target, &self.path], Some(Duration::ZERO));
+        let [Ok(old), Ok(new)] = files.map(|path| offline::status(path, at_once)) else { return Some(false) };
+        if old.revision >= new.revision {
+            return Some(old == new);
+        }
+        // A higher revision can belong to another history.
+        let [Ok(old), Ok(new)] = files.map(|path| offline::hash_kv(path, old.revision.max(1), at_once)) else {
+            return None;
+        };
+        (old.compact_revision == new.compact_revision).then_some(old.hash == new.hash)
     }
 
     /// Renames the file to its target, replacing an existing file.

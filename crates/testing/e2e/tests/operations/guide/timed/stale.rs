@@ -22,6 +22,21 @@ async fn expect_cause(page: &Page, number: usize, cause: &str) {
 }
 
 #[tokio::test]
+async fn only_a_file_of_the_same_history_is_replaced() {
+    let (other, mut cluster) = (Cluster::start("stale-other", 1, &[]).await, Cluster::start("stale-own", 2, &[]).await);
+    let (page, url) = (Page::read(&cluster), other.members[0].client_url());
+    page.run(&format!("export ETCDCTL_ENDPOINTS={url}; etcdctl put k other; etcdctl snapshot save other.db")).await;
+    let compacted = "etcdctl compaction 2; etcdctl snapshot save unknown.db; touch unknown.db.kept-1";
+    page.run(&format!("export ETCDCTL_ENDPOINTS={url}; {compacted}")).await;
+    let own = "export ETCDCTL_ENDPOINTS=10.0.0.1:2379";
+    page.run(&format!("{own}; etcdctl put k 1; etcdctl snapshot save own.db; etcdctl put k 2")).await;
+    cluster.members[1].kill();
+    until("m1 has no leader", async || cluster.members[0].status().await.filter(|it| it.leader == 0)).await;
+    page.run(&format!("{own}; for name in own other unknown; do etcdctl snapshot save $name.db; done")).await;
+    assert_eq!(page.run("echo *.kept-*").await, "other.db.kept-1 unknown.db.kept-1 unknown.db.kept-2\n");
+}
+
+#[tokio::test]
 async fn a_voter_that_is_cut_off() {
     for program in [testkit::our_program(), testkit::etcd_3_7("etcd")] {
         let (cluster, rule) = behind_relays(Cluster::plan_of("stale-voter", vec![program; 3], &[])).await;
