@@ -8,7 +8,7 @@ use archive::read::Restored;
 use archive::{Credentials, Retain};
 use tls::{HolderKind, Issuer, LEDGER_FILE, Ledger};
 
-use crate::admin::{Admin, LIFETIME_DEFAULT, authority_name, endpoints, issuer_file, write_authority};
+use crate::admin::{Admin, LIFETIME_DEFAULT, authority_name, endpoints, issuer_file, set_endpoints, write_authority};
 use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::folders::{self, Folder};
@@ -17,7 +17,6 @@ use crate::init::archive_location;
 use crate::issue::{self, Names};
 use crate::settings::Settings;
 use crate::texts;
-use crate::update::follow_endpoints;
 
 /// The beginning of 2026, from which [`first_revision`] counts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
@@ -237,13 +236,6 @@ impl<'a> Layout<'a> {
     fn copy_clients(&self, admin: &Admin, users: &[Vec<u8>], warn: Warn<'_>) -> Result<()> {
         let Some(old) = self.admin else { return Ok(()) };
         let (urls, ledger) = (admin.endpoints()?, admin.ledger()?);
-        // The operator's endpoints can be those of a tunnel, so they count only without the folders of the members.
-        let mut known: Vec<_> =
-            configurations(&self.folders).flat_map(|(_, text)| client_urls(text)).map(str::to_owned).collect();
-        if known.is_empty() {
-            known = endpoints(&old.path).unwrap_or_default();
-        }
-        known.extend_from_slice(&urls);
         for Folder { path, holder, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
             if ledger.is_revoked(holder) {
                 warn(Warning::Skipped(path.clone(), Skip::Revoked(holder.clone())));
@@ -256,7 +248,8 @@ impl<'a> Layout<'a> {
                 return Err(Error::Argument(format!("{} is the folder of an application; rename it", path.display())));
             }
             copy_files(path, &folder, &|_| true)?;
-            follow_endpoints(&folder, &known, &urls, warn)?;
+            // A tunnel or a load balancer still leads to the old cluster, which a rehearsal must not change.
+            set_endpoints(&folder, &urls)?;
         }
         Ok(())
     }

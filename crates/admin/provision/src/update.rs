@@ -128,7 +128,7 @@ fn renew_host(
 pub fn follow_members(folders: &[Folder], members: &[Member], warn: Warn<'_>) -> Result<()> {
     let current = all_client_urls(members);
     for Folder { path, .. } in folders.iter().filter(|folder| folder.is_client()) {
-        follow_endpoints(path, &current, &current, warn)?;
+        follow_endpoints(path, &current, warn)?;
     }
     for (path, old) in folders.iter().filter_map(|folder| Some((&folder.path, folder.settings.as_ref()?))) {
         if members.iter().any(|member| !member.client_urls.is_empty() && old.get("name") == Some(&member.name)) {
@@ -141,10 +141,10 @@ pub fn follow_members(folders: &[Folder], members: &[Member], warn: Warn<'_>) ->
     Ok(())
 }
 
-/// Gives a client's folder the `new` URLs if it has a `known` one. Others can be those of a tunnel or a load balancer, or
+/// Gives a client's folder the `new` URLs if it has one of them. Others can be those of a tunnel or a load balancer, or
 /// of members that have all moved, and only the operator can tell.
-pub fn follow_endpoints(folder: &Path, known: &[String], new: &[String], warn: Warn<'_>) -> Result<()> {
-    if endpoints(folder).is_ok_and(|urls| urls.iter().any(|url| known.contains(url))) {
+fn follow_endpoints(folder: &Path, new: &[String], warn: Warn<'_>) -> Result<()> {
+    if endpoints(folder).is_ok_and(|urls| urls.iter().any(|url| new.contains(url))) {
         return set_endpoints(folder, new);
     }
     warn(Warning::EndpointsKept(folder.join("endpoints"), new.to_vec()));

@@ -49,13 +49,17 @@ pub fn restored(
 ) -> Result<()> {
     let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
     let clients = match old {
-        Some(_) => "If the addresses have changed, give each application the file `endpoints` of its new folder.",
+        Some(_) => {
+            "If the addresses have changed, give each application the file `endpoints` of its new folder,\n   \
+             or change them in its load balancer."
+        }
         None => "Run `etcdutl cluster add-client` again for each application, with its old name and prefix.",
     };
     out::line(&format!(
         "\nWrote {}. The cluster continues at revision {revision}.\n\
-         Its folders have all data and give full access. Keep them private, and use them in place of the old ones.\n{}\n\n\
-         Unless this is a rehearsal, first stop all old members, and move their folders aside.\n\n{}\n\
+         Its folders have all data and give full access. Keep them private.\n{}\n\n\
+         For a rehearsal, do only steps 1 and 2, and keep applications on the old cluster. Otherwise first stop all\n\
+         old members, move their folders aside, and use the new folders from now on.\n\n{}\n\
          2. Check the cluster:\n\n     \
          . {}\n     etcdctl doctor --production\n\n\
          3. If the members run from copies, delete `data` from the folders here. No host may get this old state later.\n\
@@ -82,7 +86,7 @@ fn backup_advice(archive: Option<&str>) -> String {
 }
 
 /// The advice of the quorum table in `docs/guides/availability.md`.
-fn size_advice(members: u64) -> Option<String> {
+pub fn size_advice(members: u64) -> Option<String> {
     let (quorum, failures) = (members / 2 + 1, count((members - 1) / 2, "failure"));
     match members {
         1 => Some("a single member tolerates no failure. Use 3, 5 or 7, except for development".to_owned()),
@@ -136,7 +140,8 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
     size_advice(members as u64).iter().for_each(|advice| out::warning(advice));
     out::line(&format!(
         "Removed {name}, and revoked the certificates of its host.\n\n\
-         1. Stop and disable its member, and delete its folder. If the host was stolen, also run `etcdutl cluster rotate`.\n   \
+         1. Stop and disable its member. Delete its folder, unless it may have writes that the cluster lacks, as after\n   \
+         a lost majority. If the host was stolen, also run `etcdutl cluster rotate`.\n   \
          If it had credentials of an archive, replace them: they can still delete it.\n\
          2. {COPY_LISTS}\n\
          3. Replace your backup of the admin folder, and load the new endpoints:\n\n     . {}",

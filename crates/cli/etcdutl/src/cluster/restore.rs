@@ -119,6 +119,6 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
     if admin.is_some() {
         out::line("Applications that were removed with this admin folder stay removed. Repeat any other removal.")?;
     }
-    point.warnings.iter().for_each(|warning| out::warning(warning));
+    point.warnings.iter().chain(&report::size_advice(members.len() as u64)).for_each(|warning| out::warning(warning));
     Ok(())
 }

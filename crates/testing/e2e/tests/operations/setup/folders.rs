@@ -107,9 +107,9 @@ async fn the_operators_tunnel_is_not_given_to_applications() {
     let restore = format!(
         "etcdutl cluster add-client far --prefix /far/; cp cluster/admin/endpoints cluster/far
         etcdctl --endpoints {url} snapshot save s.db; etcdutl cluster restore s.db --output new -y m1=127.0.0.2
-        test $(cat new/far/endpoints) = {url}/; test $(cat new/app/endpoints) = https://127.0.0.2:2379"
+        cmp new/far/endpoints new/app/endpoints; test $(cat new/app/endpoints) = https://127.0.0.2:2379"
     );
-    assert!(setup.admin(&restore).await.contains("far/endpoints names no member"));
+    assert!(setup.admin(&restore).await.contains("a single member tolerates no failure"));
 }
 
 #[tokio::test]
