@@ -14,6 +14,7 @@ mod cluster;
 mod compare;
 mod completion;
 mod defrag;
+mod dropped;
 mod du;
 mod export;
 mod hash_kv;
@@ -59,6 +60,7 @@ static ETCDUTL: Program = Program {
             completion::COMMAND,
             migrate::COMMAND,
             compare::COMMAND,
+            dropped::COMMAND,
             du::COMMAND,
             import::COMMAND,
             export::COMMAND,
@@ -106,6 +108,7 @@ fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
         ["snapshot", "restore"] => snapshot::restore(matches),
         ["hashkv"] => hash_kv::run(&ETCDUTL, path, matches),
         ["compare"] => compare::run(&ETCDUTL, path, matches),
+        ["dropped"] => dropped::run(&ETCDUTL, path, matches),
         ["du"] => du::run(&ETCDUTL, path, matches),
         ["import"] => import::run(&ETCDUTL, path, matches),
         ["export"] => export::run(&ETCDUTL, path, matches),

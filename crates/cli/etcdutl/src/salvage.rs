@@ -61,6 +61,12 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     let output = PathBuf::from(OUTPUT.value(matches));
     let salvaged = offline::salvage(&dirs, &output, ALLOW_LOSS.is_on(matches), lock_timeout(matches))?;
     out::line(&describe(&salvaged, &output))?;
+    for dir in &salvaged.with_dropped {
+        out::warning(&format!(
+            "the files member/dropped-* of {dir} are not included. Keep them if a member has reported a possible loss, or \
+             was wiped or rolled back. `etcdutl dropped` prints them"
+        ));
+    }
     if !salvaged.has_quorum {
         out::warning(
             "too few voters have an intact write-ahead log here to prove that no later write was acknowledged: add the \
@@ -76,7 +82,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
 }
 
 fn text(salvaged: &Salvaged, output: &Path) -> String {
-    let Salvaged { is_written, revision, applied, keys, losses, has_quorum, bump_revision } = salvaged;
+    let Salvaged { is_written, revision, applied, keys, losses, has_quorum, bump_revision, .. } = salvaged;
     let verdict = match (losses.is_empty(), has_quorum) {
         (true, true) => "Nothing is missing.",
         (true, false) => "Nothing is missing up to that revision.",
@@ -114,7 +120,7 @@ pub fn next_step(output: &Path, bump_revision: Option<u64>) -> String {
 }
 
 fn object(salvaged: &Salvaged, output: &Path) -> String {
-    let Salvaged { is_written, revision, applied, keys, losses, has_quorum, bump_revision } = salvaged;
+    let Salvaged { is_written, revision, applied, keys, losses, has_quorum, bump_revision, .. } = salvaged;
     let missing: Vec<String> = losses.iter().map(ToString::to_string).collect();
     json!({
         "output": is_written.then(|| output.display().to_string()), "revision": revision, "appliedIndex": applied,

@@ -299,6 +299,7 @@ fn bootstrap<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<
         hard_state: Some(hard_state),
         snapshot: None,
         must_sync: true,
+        dropped: Vec::new(),
     };
     log.append(&[append])?;
     recovered.entries = entries;

@@ -10,6 +10,10 @@ pub const STORE: &str = "member/store";
 pub const SNAPSHOTS: &str = "member/snap";
 /// Copies of the store from before a snapshot that may lack some of its writes.
 pub const BEFORE_SNAPSHOT: &str = "member/before-snapshot";
+/// The prefix of the files with entries that a leader has replaced.
+pub const DROPPED: &str = "member/dropped-";
+/// Space for the next of those files.
+pub const RESERVE: &str = "member/reserve";
 /// The marker of a member whose inherited keys differ from those of a peer.
 pub const KEYS_DIFFER: &str = "member/keys-differ";
 /// Start scripts take a data directory without these for an empty one. The second is the place of etcd's log.

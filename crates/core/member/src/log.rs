@@ -7,6 +7,7 @@
 //! older segments can be removed without reading them. `docs/format.md` describes
 //! every byte.
 
+pub mod dropped;
 mod frame;
 mod reader;
 mod recover;
@@ -169,6 +170,9 @@ impl<D: Disk> Log<D> {
     /// As [`Log::append`].
     pub fn append_with(&mut self, batch: &[Append], syncs: impl FnOnce()) -> Result<Option<AppendMark>, Fault> {
         let Some(last) = batch.last() else { return Ok(None) };
+        if let Err(fault) = batch.iter().try_for_each(|append| dropped::keep(&self.disk, &append.dropped)) {
+            return self.fail_append(fault);
+        }
         if self.writer.len() >= (self.segment_bytes * GROWTH_FACTOR_MAX).min(GROWTH_BYTES_MAX) {
             // The segment grew because there was no space for the next one. Offsets are limited to 4 GiB.
             self.cut()?;
@@ -185,11 +189,7 @@ impl<D: Disk> Log<D> {
             let last_index;
             (self.terms, self.hard_state, last_index) = before;
             self.open_segment().last_index = last_index;
-            if disk::is_full(&source) {
-                // This member's own writes matter more than another snapshot.
-                self.retained.remove(&self.disk, &self.dir, usize::MAX)?;
-            }
-            return Err(self.fault(source));
+            return self.fail_append(self.fault(source));
         }
         self.stats.written_bytes += self.writer.len() - length;
         if batch.iter().any(|append| append.must_sync) {
@@ -205,6 +205,14 @@ impl<D: Disk> Log<D> {
             }
         }
         Ok(Some(last.mark))
+    }
+
+    /// Makes space for the next attempt. This member's own writes matter more than another snapshot.
+    fn fail_append<T>(&mut self, fault: Fault) -> Result<T, Fault> {
+        if fault.is_full() {
+            self.retained.remove(&self.disk, &self.dir, usize::MAX)?;
+        }
+        Err(fault)
     }
 
     /// Writes `append` into a new segment, so that a crash leaves all of it or none. It is durable on return.

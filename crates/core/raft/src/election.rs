@@ -252,6 +252,7 @@ impl Raft {
     fn become_leader(&mut self) {
         self.enter_term(self.term);
         self.fast_election = None;
+        self.last_led = Some(self.term);
         // A member in doubt campaigns only if no voter has a more recent log.
         self.settle();
         let last = self.tail.last_index();

@@ -64,6 +64,7 @@ impl Raft {
                 self.commit
             );
             if from <= self.tail.last_index() {
+                self.note_dropped(from);
                 self.tail.truncate(from);
                 self.writes.cut_claims(from);
             }
@@ -97,6 +98,10 @@ impl Raft {
             return false;
         }
         let committed_before = self.commit;
+        // A later entry of the same term follows all entries of this log.
+        if meta.term != self.tail.last_term() || meta.index < self.tail.last_index() {
+            self.note_dropped(self.tail.first().max(self.applied + 1));
+        }
         self.writes.cut_claims(committed_before + 1);
         self.tail.restart((meta.index, meta.term), committed_before);
         self.commit = meta.index;

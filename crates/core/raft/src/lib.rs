@@ -38,6 +38,7 @@ mod change;
 mod compaction;
 mod contradiction;
 mod doubt;
+mod dropped;
 mod election;
 mod error;
 mod fast_election;
@@ -186,6 +187,10 @@ pub struct Raft {
     acknowledged_in: Term,
     /// The last term whose leader has announced that it appends only proposals that are bound to that term, or to none.
     binding_announced_in: Term,
+    /// The last term that this member has led since its start.
+    last_led: Option<Term>,
+    /// For the next [`Append::dropped`].
+    dropped: Vec<Entry>,
     election_elapsed: u32,
     election_limit: u32,
     /// See [`Raft::set_campaign_delay`].
@@ -233,6 +238,8 @@ impl Raft {
             suspected_loss: Index(0),
             inquiry: Inquiry::default(),
             binding_announced_in: Term(0),
+            last_led: None,
+            dropped: Vec::new(),
             election_elapsed: 0,
             election_limit: 0,
             campaign_delay: 0,
@@ -418,7 +425,8 @@ impl Raft {
         }
         self.writes.submitted = now;
         let hard_state = (now != submitted).then_some(now);
-        out.appends.push(Append { mark, entries, hard_state, snapshot, must_sync });
+        let dropped = std::mem::take(&mut self.dropped);
+        out.appends.push(Append { mark, entries, hard_state, snapshot, must_sync, dropped });
     }
 
     fn restore_is_ready(&self) -> bool {

@@ -77,6 +77,9 @@ pub struct Append {
     /// Whether the write must be synced before `appended` is called. If false, only the commit index has changed, and
     /// losing it is harmless.
     pub must_sync: bool,
+    /// Entries that this write replaces, and that were acknowledged if another member's disk has forgotten them. The Log
+    /// must first make them durable elsewhere.
+    pub dropped: Vec<Entry>,
 }
 
 /// A read may be answered from any state that has applied `index`.

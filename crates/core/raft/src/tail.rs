@@ -68,6 +68,10 @@ impl Tail {
         self.durable
     }
 
+    pub(crate) fn taken(&self) -> Index {
+        self.taken
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -3,7 +3,7 @@
 //! ```text
 //!   backup (bbolt image) ──▶ status, usage, hash_kv
 //!                        ──▶ restore ──▶ data directory of a new cluster's member
-//!   data directories     ──▶ status, usage, hash_kv, defrag, freshest
+//!   data directories     ──▶ status, usage, hash_kv, defrag, freshest, dropped
 //!                        ──▶ export ──▶ data directory of etcd ──▶ dry_run of its import
 //!                        ──▶ salvage ──▶ backup
 //! ```
@@ -15,6 +15,7 @@
 pub mod advice;
 pub mod cluster;
 mod defrag;
+mod dropped;
 mod dry_run;
 mod error;
 mod export;
@@ -36,6 +37,7 @@ pub mod stray;
 mod usage;
 
 pub use defrag::{Usage, defrag};
+pub use dropped::dropped;
 pub use dry_run::{DryRun, Space, dry_run};
 pub use error::Error;
 pub use export::{Exported, Summary, export};

@@ -50,6 +50,8 @@ pub struct Salvaged {
     pub has_quorum: bool,
     /// The `--bump-revision` for the restore, if clients may have seen another state.
     pub bump_revision: Option<u64>,
+    /// The directories with [dropped](crate::dropped()) entries, which belong to no log and are left out.
+    pub with_dropped: Vec<String>,
 }
 
 /// Combines data directories, or folders of files that a repair has set aside, into the new backup `output`. Changes none
@@ -90,7 +92,9 @@ pub fn salvage(dirs: &[PathBuf], output: &Path, allows_loss: bool, timeout: Lock
         fs::File::open(&parent).and_then(|dir| dir.sync_all()).map_err(Error::file("fsync", &parent))?;
     }
     let bump_revision = (!losses.is_empty() || !has_quorum).then(|| revision_max.abs_diff(revision) + BUMP_MARGIN);
-    Ok(Salvaged { is_written, revision, applied: applied.0, keys, losses, has_quorum, bump_revision })
+    let has_dropped = |source: &&Source<OsDisk>| matches!(member::log::dropped::pattern(&source.disk), Ok(Some(_)));
+    let with_dropped = sources.iter().filter(has_dropped).map(|source| source.name.clone()).collect();
+    Ok(Salvaged { is_written, revision, applied: applied.0, keys, losses, has_quorum, bump_revision, with_dropped })
 }
 
 fn check_free(output: &Path) -> Result<(), Error> {

@@ -23,6 +23,7 @@ fn append(first: u64, last: u64, term: u64) -> Append {
         hard_state: Some(HardState { term: Term(term), vote: MemberId(7), commit: Index(first - 1) }),
         snapshot: None,
         must_sync: true,
+        dropped: Vec::new(),
     }
 }
 

@@ -77,6 +77,7 @@ pub(super) fn remove_others(
         hard_state: Some(*hard_state),
         snapshot: None,
         must_sync: true,
+        dropped: Vec::new(),
     })
 }
 

@@ -136,7 +136,8 @@ fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) ->
 }
 
 fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
-    let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight } = plan;
+    let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight, dropped } = plan;
+    crate::log::dropped::keep(disk, &dropped)?;
     // The next steps make the log look whole, so any doubt about its end must be recorded first.
     let was_flush = super::tail::before_repair(disk)?;
     let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;

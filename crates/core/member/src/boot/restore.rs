@@ -48,6 +48,7 @@ pub(crate) fn begin_log<D: Disk>(
         hard_state: Some(hard_state),
         snapshot: Some(position),
         must_sync: true,
+        dropped: Vec::new(),
     };
     log.append(&[append])?;
     log.close()

@@ -17,6 +17,8 @@ pub(super) const IDENTITY: u8 = 1;
 const POSITION: u8 = 2;
 pub(super) const ENTRY: u8 = 3;
 pub(super) const HARD_STATE: u8 = 4;
+/// The part of an entry's body before its data.
+pub(super) const ENTRY_HEAD_BYTES: usize = 17;
 
 /// The member and cluster that a log belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +65,7 @@ pub(super) fn write<F: DiskFile>(writer: &mut SegmentWriter<F>, frames: &[Frame<
         .map(|(frame, head)| match frame {
             Frame::Identity(_) => (IDENTITY, [&head[..16], &[][..]]),
             Frame::Position { .. } => (POSITION, [&head[..16], &[][..]]),
-            Frame::Entry(entry) => (ENTRY, [&head[..17], &entry.data[..]]),
+            Frame::Entry(entry) => (ENTRY, [&head[..ENTRY_HEAD_BYTES], &entry.data[..]]),
             Frame::HardState(_) => (HARD_STATE, [&head[..24], &[][..]]),
         })
         .collect();
@@ -72,7 +74,7 @@ pub(super) fn write<F: DiskFile>(writer: &mut SegmentWriter<F>, frames: &[Frame<
     Ok(())
 }
 
-fn head(frame: &Frame<'_>) -> [u8; 25] {
+pub(super) fn head(frame: &Frame<'_>) -> [u8; 25] {
     let mut bytes = [0; 25];
     let mut put = |slot: usize, value: u64| bytes[slot * 8..slot * 8 + 8].copy_from_slice(&value.to_le_bytes());
     match frame {
@@ -106,7 +108,7 @@ pub(super) fn read(path: &str, kind: u8, mut body: Bytes) -> Result<Record, Faul
         || Fault::corrupt(path, format!("frame of kind {kind} with {length} bytes is not one this version writes"));
     let fixed = match kind {
         IDENTITY | POSITION => 16,
-        ENTRY => 17,
+        ENTRY => ENTRY_HEAD_BYTES,
         HARD_STATE => 24,
         _ => return Err(wrong()),
     };

@@ -287,6 +287,7 @@ fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
         hard_state: Some(hard_state),
         snapshot: Some(meta),
         must_sync: true,
+        dropped: Vec::new(),
     };
     log.append(&[append]).unwrap();
     (index.0, image)
@@ -493,6 +494,7 @@ fn a_log_that_ends_before_its_own_commit_is_refused() {
         hard_state: Some(HardState { term: Term(1), vote: MemberId(7), commit: Index(30) }),
         snapshot: None,
         must_sync: true,
+        dropped: Vec::new(),
     };
     log.append(&[append]).unwrap();
     drop(log);

@@ -1,5 +1,6 @@
 //! Tests of the write-ahead log: synced data survives, a torn tail is truncated, and corruption is reported.
 
+mod dropped;
 mod retained;
 
 use bytes::Bytes;
@@ -31,7 +32,7 @@ fn append(entries: Vec<Entry>, hard_state: Option<HardState>) -> Append {
         index: last.index,
         term: last.term,
     });
-    Append { mark, entries, hard_state, snapshot: None, must_sync: true }
+    Append { mark, entries, hard_state, snapshot: None, must_sync: true, dropped: Vec::new() }
 }
 
 fn run(first: u64, last: u64, term: u64) -> Append {

@@ -3,6 +3,7 @@
 mod change;
 mod cluster;
 mod doubt;
+mod dropped;
 mod election;
 mod fast_election;
 mod invalid_messages;

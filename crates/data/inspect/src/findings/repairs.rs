@@ -28,8 +28,8 @@ pub(super) fn possible_losses(cluster: &Cluster<'_>) -> Vec<Finding> {
             duration(age.max(1.0))
         );
         let advice = "After a snapshot, keep the file that the cause names, and see \"Copies that a member keeps\" in \
-                      docs/guides/repair.md. For a log, copy the data of any member that is down before you start it, \
-                      see \"The end of a log is lost\" there, and check the disk on its machine";
+                      docs/guides/repair.md. For a log, do not wipe a member that was down, because it may have the writes. \
+                      See \"The end of a log is lost\" there, and check the disk on its machine";
         Some(finding(POSSIBLE_LOSS, Warning, summary, evidence, (advice, "dmesg --level=err,warn")))
     };
     cluster.observed().filter_map(of).collect()

@@ -258,6 +258,7 @@ impl<D: Disk> LogExecutor<D> {
         self.with_log(|log| {
             let mut timed = crate::metrics::disk::WalWrite::begin();
             let mark = log.append_with(batch, || timed.begin_sync())?;
+            batch.iter().for_each(|append| super::raft_log::on_dropped(&append.dropped));
             if batch.iter().any(|append| append.must_sync) {
                 let took = timed.started.elapsed();
                 self.write_ms.store(took.as_millis().try_into().unwrap_or(u16::MAX), Ordering::Relaxed);

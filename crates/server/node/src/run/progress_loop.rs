@@ -1,5 +1,5 @@
 //! Keeps the files current that describe the end of the write-ahead log: `member/progress`, and the marker of a doubt.
-//! It also updates `member/lineage`.
+//! It also updates `member/lineage`, and renews `member/reserve`.
 //!
 //! No request waits for this thread, and it touches no file while nothing changes.
 
@@ -13,7 +13,7 @@ use member::boot::tail;
 use member::core::Status;
 use member::history::{Lineage, saved};
 use member::ids::Index;
-use member::log::Identity;
+use member::log::{Identity, dropped};
 use raft::Doubt;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
@@ -85,6 +85,8 @@ impl Context {
             progress.write(&self.disk)?;
             crate::metrics::disk::committed(started);
             *written = Some(progress);
+            // The next update tries again. Until then, replaced entries need free space.
+            let _ = dropped::reserve(&self.disk);
         }
         saved::update(&self.disk, &mut self.saved, self.view.load().lineage())
     }

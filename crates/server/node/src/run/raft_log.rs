@@ -5,7 +5,7 @@
 
 use member::core::{InvalidMessage, Stall, Status, Transfer, TransferReason};
 use member::ids::{MemberId, Term};
-use raft::Doubt;
+use raft::{Doubt, Entry};
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
 
@@ -44,6 +44,13 @@ pub fn on_doubt(doubt: Doubt) {
             "acknowledged writes may be lost: no peer has supplied the end of the write-ahead log. Keep the data of \
              any member that is down (docs/guides/repair.md, \"The end of a log is lost\")"
         ),
+    }
+}
+
+/// Logs the file that keeps the entries which a leader has replaced, if there are any.
+pub fn on_dropped(entries: &[Entry]) {
+    if let Some(file) = member::log::dropped::path_of(entries) {
+        tracing::info!(file, entries = entries.len(), "kept the entries that a leader has replaced");
     }
 }
 

@@ -228,8 +228,14 @@ pub(super) fn flip_bit(entry: &mut Entry) -> bool {
 pub fn mutate_repair(disk: &SimDisk, tuning: Tuning) {
     let Some(mutant @ (Mutant::RepairForgetsVote | Mutant::RepairDropsEntries)) = tuning.mutant else { return };
     let Ok((mut log, recovered)) = Log::open(disk.clone(), dirs::LOG, tuning.log_segment_bytes) else { return };
-    let mut append =
-        Append { mark: Default::default(), entries: Vec::new(), hard_state: None, snapshot: None, must_sync: true };
+    let mut append = Append {
+        mark: Default::default(),
+        entries: Vec::new(),
+        hard_state: None,
+        snapshot: None,
+        must_sync: true,
+        dropped: Vec::new(),
+    };
     if mutant == Mutant::RepairForgetsVote {
         append.hard_state = Some(HardState { vote: MemberId::NONE, ..recovered.hard_state });
     } else if let Ok(store) = Store::open(disk.clone(), dirs::STORE, tuning.store_settings(recovered.identity)) {

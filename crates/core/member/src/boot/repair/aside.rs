@@ -11,6 +11,7 @@ use crate::boot::archive::Archive;
 use crate::boot::dirs;
 use crate::files::{self, at};
 use crate::history::Lineage;
+use crate::log::dropped;
 use disk::{Disk, DiskFile, LenientFile, OpenMode};
 
 const NAME: &str = "damaged";
@@ -91,13 +92,13 @@ pub fn set_aside<D: Disk>(disk: &D) -> Result<String, Fault> {
     Ok(archive.path())
 }
 
-/// The paths of all folders with copies of earlier data.
+/// The paths of all folders with copies of earlier data, and a pattern for any files with dropped entries.
 ///
 /// # Errors
 /// If a disk operation fails.
 pub fn kept_folders<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
     let copies = files::exists(disk, dirs::BEFORE_SNAPSHOT)?.then(|| dirs::BEFORE_SNAPSHOT.to_owned());
-    Ok(Archive::all(disk, NAME)?.iter().map(Archive::path).chain(copies).collect())
+    Ok(Archive::all(disk, NAME)?.iter().map(Archive::path).chain(copies).chain(dropped::pattern(disk)?).collect())
 }
 
 /// Keeps all existing folders permanently. A forced start may drop writes that only they still have, and a lineage

@@ -29,7 +29,7 @@ use crate::history::{self, Lineage};
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Recovered};
 use disk::Disk;
-use raft::HardState;
+use raft::{Entry, HardState};
 use store::{Hindsight, Prefix, Roster, Settings, Survey};
 
 /// The steps of a repair.
@@ -48,6 +48,8 @@ pub struct Plan {
     pub proof: Option<Proof>,
     /// What the files show about the results of the entries.
     pub hindsight: Hindsight,
+    /// The uncommitted entries that an image replaces, and may lack. The proof covers only committed ones.
+    pub dropped: Vec<Entry>,
 }
 
 /// A plan, or why there is none.
@@ -69,6 +71,8 @@ pub struct Evidence {
     is_rebased: bool,
     /// Why the entries of the log may not rebuild the store.
     doubt: Option<Doubt>,
+    /// For [`Plan::dropped`].
+    dropped: Vec<Entry>,
 }
 
 /// What puts a member beyond repair.
@@ -112,7 +116,18 @@ impl Evidence {
             Some(term) => verify_image(disk, (log.base, term))?.ok().filter(|image| !contents.refuses(image)),
             None => None,
         };
-        Ok(Evidence { log, store, contents, stop, commit, loss, image, is_rebased: false, doubt: None })
+        Ok(Evidence {
+            log,
+            store,
+            contents,
+            stop,
+            commit,
+            loss,
+            image,
+            is_rebased: false,
+            doubt: None,
+            dropped: Vec::new(),
+        })
     }
 
     /// Whether nothing needs a repair.
@@ -153,6 +168,11 @@ impl Evidence {
             return Err(store::Fault::Image(problem.to_owned()).into());
         }
         self.store.damage = self.store_damage();
+        let follows_log = self.log.entries.last().is_some_and(|last| last.term == term && last.index < index);
+        if !follows_log && !self.log.continues((index, term)) {
+            let uncommitted = self.log.entries.iter().filter(|entry| entry.index > self.commit);
+            self.dropped = uncommitted.filter(|entry| !entry.data.is_empty()).cloned().collect();
+        }
         self.log.begin_at((index, term));
         self.doubt = None;
         (self.commit, self.image, self.is_rebased) = (self.commit.max(index), Some(image), true);
@@ -229,13 +249,14 @@ impl Evidence {
         if !is_safe {
             assert!(proof.is_none(), "a repair that may lose writes never makes the replaced files redundant");
         }
+        let dropped = std::mem::take(&mut self.dropped);
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
             // The new log must never be opened as a member of the old cluster, not even after a crash.
             let roster = prefix.as_ref().map(|prefix| prefix.roster.clone()).unwrap_or_default();
             force_new::remove_others(log, start.0, &roster, &settings)?;
         }
-        Ok(Ok(Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight: settings.hindsight }))
+        Ok(Ok(Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight: settings.hindsight, dropped }))
     }
 
     fn image_index_min(&self) -> Index {

@@ -84,6 +84,7 @@ fn a_received_snapshot_is_installed_first() {
         hard_state: Some(HardState { term: Term(4), vote: MemberId(3), commit: Index(12) }),
         snapshot: Some(SnapshotMeta { index: Index(12), term: Term(4), conf_state: Default::default() }),
         must_sync: true,
+        dropped: Vec::new(),
     };
     Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap().0.append(&[append]).unwrap();
     run_export(&disk).unwrap();

@@ -74,6 +74,7 @@ fn append(first: u64, term: u64, contents: &[Content], commit: Option<u64>) -> A
         hard_state: commit.map(|commit| HardState { term: Term(term), vote: MemberId(8), commit: Index(commit) }),
         snapshot: None,
         must_sync: true,
+        dropped: Vec::new(),
     }
 }
 

@@ -129,7 +129,15 @@ fn a_recorded_stop_proves_nothing_after_an_older_version_has_run() {
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
     let hard_state = Some(HardState { term: TERM.next(), vote: MemberId(7), commit: Index(COMMIT) });
     let mark = AppendMark::default();
-    log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot: None, must_sync: true }]).unwrap();
+    log.append(&[Append {
+        mark,
+        entries: Vec::new(),
+        hard_state,
+        snapshot: None,
+        must_sync: true,
+        dropped: Vec::new(),
+    }])
+    .unwrap();
     log.close().unwrap();
     let mut files = read(&disk, "member");
     // The writes of that term were in the next segment.
@@ -337,6 +345,18 @@ fn a_pending_snapshot_replaces_a_damaged_store_and_is_fetched_again_if_damaged()
 }
 
 #[test]
+fn uncommitted_entries_that_an_image_may_lack_are_kept() {
+    let files = flip_value(&flip_value(&SWEPT.files(), dirs::STORE, 40), dirs::LOG, 10);
+    let path = member::log::dropped::path_of(&[PLAIN.entry(COMMIT + 1), PLAIN.entry(LAST)]).unwrap();
+    for term in [TERM, TERM.next()] {
+        let disk = disk_with(&files, 1);
+        fixture::install(&disk, &PLAIN.image(LAST), LAST, term).unwrap();
+        assert_eq!(disk.exists(&path).unwrap(), term != TERM);
+        assert_eq!(repair::kept_folders(&disk).unwrap().contains(&"member/dropped-*".to_owned()), term != TERM);
+    }
+}
+
+#[test]
 fn an_index_file_does_not_hide_damage_from_a_repair() {
     let disk = disk_with(&flip_value(&flip_value(&SWEPT.files(), dirs::STORE, 40), dirs::LOG, 10), 1);
     let options = Options { store: store::Settings { reads_index: true, ..settings() }, ..options() };
@@ -350,7 +370,15 @@ fn a_gap_that_can_hide_a_truncation_is_refused() {
     let disk = disk_with(&PLAIN.files(), 1);
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
     let (mark, entries) = (AppendMark::default(), vec![Entry { term: TERM.next(), ..PLAIN.entry(63) }]);
-    log.append(&[Append { mark, entries, hard_state: Some(HARD_STATE), snapshot: None, must_sync: true }]).unwrap();
+    log.append(&[Append {
+        mark,
+        entries,
+        hard_state: Some(HARD_STATE),
+        snapshot: None,
+        must_sync: true,
+        dropped: Vec::new(),
+    }])
+    .unwrap();
     log.close().unwrap();
     let mut files = read(&disk, "member");
     let path = paths(&files, dirs::LOG).pop().unwrap().clone();

@@ -60,7 +60,14 @@ fn member(texts: &[&str], learners_max: usize, is_applied: bool) -> (SimDisk, st
     };
     let (entries, commit) = (texts.iter().zip(1..).map(logged).collect(), texts.len() as u64);
     let hard_state = Some(raft::HardState { term: TERM, vote: MemberId::NONE, commit: Index(commit) });
-    let append = raft::Append { mark: Default::default(), entries, hard_state, snapshot: None, must_sync: true };
+    let append = raft::Append {
+        mark: Default::default(),
+        entries,
+        hard_state,
+        snapshot: None,
+        must_sync: true,
+        dropped: Vec::new(),
+    };
     opened.log.append(&[append]).unwrap();
     let mut other = Store::create(super::disk(), dirs::STORE, limit(learners_max)).unwrap();
     (disk, apply(if is_applied { &mut opened.store } else { &mut other }, &texts).unwrap())

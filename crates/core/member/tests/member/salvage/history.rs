@@ -182,8 +182,15 @@ fn write_log(disk: &SimDisk, member_id: u64, entries: &[Entry], commit: u64, sha
         let kind = if kind == EntryKind::Normal { raft::EntryKind::Normal } else { raft::EntryKind::ConfChange };
         let hard_state = Some(HardState { term, vote: MemberId(1), commit: Index(commit).min(index - 1) });
         let entries = vec![raft::Entry { index, term, kind, data }];
-        log.append(&[Append { mark: AppendMark::default(), entries, hard_state, snapshot: None, must_sync: true }])
-            .unwrap();
+        log.append(&[Append {
+            mark: AppendMark::default(),
+            entries,
+            hard_state,
+            snapshot: None,
+            must_sync: true,
+            dropped: Vec::new(),
+        }])
+        .unwrap();
     };
     let mut term = Term(1);
     for entry in entries {

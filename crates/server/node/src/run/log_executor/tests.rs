@@ -26,7 +26,14 @@ fn append(index: u64, bytes: usize) -> LogJob {
     let entry =
         Entry { index: Index(index), term: Term(1), kind: EntryKind::Normal, data: Bytes::from(vec![7; bytes]) };
     let mark = AppendMark { sequence: index, index: Index(index), term: Term(1) };
-    LogJob::Append(vec![Append { mark, entries: vec![entry], hard_state: None, snapshot: None, must_sync: true }])
+    LogJob::Append(vec![Append {
+        mark,
+        entries: vec![entry],
+        hard_state: None,
+        snapshot: None,
+        must_sync: true,
+        dropped: Vec::new(),
+    }])
 }
 
 /// The number of syncs so far.

@@ -3,12 +3,14 @@
 use super::support::{doctor, expect_refusal, expect_values, fill};
 use crate::SHORT;
 use crate::records::records;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use testkit::damage::{self, Log};
 use testkit::{Cluster, Member, command, http1, ours, until};
 
 const SYNCS: &str = "--unsafe-no-fsync=false";
 const LOST: &str = "this member has lost entries that it had applied";
+const KEPT: &str = "kept the entries that a leader has replaced";
 const SETTLED: &str = "the write-ahead log has all committed entries";
 
 /// All members have crashed after a write that member 2 has missed. A sector of that entry is zeros on member 1.
@@ -29,6 +31,12 @@ async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
     damage::tear(data, "last".repeat(1000).as_bytes());
     damage::copy(&image.join("member/store"), &data.join("member/store"));
     cluster
+}
+
+/// The end of the header of a segment, and of each of its complete frames.
+fn frame_ends(bytes: &[u8]) -> impl Iterator<Item = usize> {
+    let next = |end: &usize| Some(end + 24 + u32::from_le_bytes(*bytes.get(end + 4..)?.first_chunk()?) as usize);
+    std::iter::successors(Some(32), next).take_while(|end| *end <= bytes.len())
 }
 
 async fn has_last(member: &Member) -> bool {
@@ -72,6 +80,42 @@ async fn a_member_reports_what_may_be_lost_when_it_stops_waiting() {
     let arguments = ["--endpoints", &member.client_url(), "doctor"];
     let report = command::run(command::new(ours("etcdctl")).args(arguments), b"").stdout;
     assert!(String::from_utf8_lossy(&report).contains("m2 may have lost acknowledged writes"));
+}
+
+#[tokio::test]
+async fn a_member_that_returns_after_the_wait_keeps_the_last_copy() {
+    let mut cluster = crash_with_damage("tail-dropped", &["--torn-tail-timeout=1s"]).await;
+    let (data, value) = (cluster.members[0].data.clone(), "last".repeat(1000));
+    // The power failure has taken all that was not synced, so the leader has forgotten that the entry was committed.
+    let (log, offset) = damage::find(&data, Log::WriteAhead, value.as_bytes());
+    let mut bytes = std::fs::read(&log).unwrap();
+    let end = frame_ends(&bytes).find(|end| *end as u64 > offset).expect("the entry");
+    bytes[end..].fill(0);
+    std::fs::write(&log, bytes).unwrap();
+    damage::copy(&cluster.directory.join("image/member/store"), &data.join("member/store"));
+    let _ = std::fs::remove_file(data.join("member/progress"));
+
+    (1..3).for_each(|number| cluster.members[number].start());
+    assert!(!has_last(&cluster.members[2]).await);
+    let member = &mut cluster.members[0];
+    member.start();
+    assert!(!has_last(member).await);
+    member.logged(KEPT).await;
+    let file = data.join(records(member, KEPT)[0]["file"].as_str().expect("a path"));
+    until("space is set aside again", async || data.join("member/reserve").exists().then_some(())).await;
+    member.terminate().await;
+    member.start();
+    expect_values(member).await;
+    let print = |file| command::run(command::new(ours("etcdutl")).arg("dropped").arg(file), b"");
+    let lines = String::from_utf8(print(&file).stdout).unwrap();
+    let last: serde_json::Value = serde_json::from_str(lines.lines().last().expect("an entry")).unwrap();
+    assert_eq!(last["put"], serde_json::json!({ "key": "bGFzdA==", "value": BASE64_STANDARD.encode(value) }));
+
+    damage::flip_bit(&file, 1000);
+    for (path, cause) in [(&file, "corrupt"), (&log, "has no dropped entries"), (&data, "is no file")] {
+        let output = print(path);
+        assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
+    }
 }
 
 #[tokio::test]
@@ -194,13 +238,7 @@ async fn a_salvage_reports_a_cut_between_two_frames_after_a_start() {
     cut_both_logs(member);
     let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
     let bytes = std::fs::read(&file).unwrap();
-    let mut end = 32;
-    while let Some(next) = bytes[end + 4..].first_chunk().map(|len| end + 24 + u32::from_le_bytes(*len) as usize)
-        && next <= bytes.len()
-    {
-        end = next;
-    }
-    damage::cut(&file, end as u64);
+    damage::cut(&file, frame_ends(&bytes).last().expect("a header") as u64);
     member.start();
     assert_eq!(count_keys(member).await, 15);
     member.kill();

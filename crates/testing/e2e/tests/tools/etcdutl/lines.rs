@@ -28,7 +28,7 @@ fn same(files: &Files, line: &str) -> Outcome {
     }
     // etcd's etcdutl lacks these commands.
     let is_ours = |line: &str| {
-        ["archive", "cluster", "compare", "du", "export", "import", "salvage"]
+        ["archive", "cluster", "compare", "dropped", "du", "export", "import", "salvage"]
             .iter()
             .any(|name| line.starts_with(&format!("  {name}  ")))
     };

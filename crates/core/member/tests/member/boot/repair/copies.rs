@@ -297,7 +297,8 @@ fn a_start_keeps_the_copy_before_it_installs_a_pending_snapshot() {
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
     let snapshot = Some(SnapshotMeta { index: Index(70), term: TERM, conf_state: Default::default() });
     let (mark, hard_state) = (AppendMark::default(), Some(HardState { commit: Index(70), ..HARD_STATE }));
-    log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot, must_sync: true }]).unwrap();
+    log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot, must_sync: true, dropped: Vec::new() }])
+        .unwrap();
     assert_eq!(open(&disk).store.applied(), (Index(70), TERM));
     assert!(read(&disk, dirs::BEFORE_SNAPSHOT).into_values().eq([PLAIN.image(APPLIED)]));
 }

@@ -64,7 +64,8 @@ impl History {
             let state = HardState { term: TERM, vote: MemberId(7), commit: Index(index.min(COMMIT)) };
             let hard_state = Some(if index == LAST && !self.is_sole { HARD_STATE } else { state });
             let (mark, entries) = (AppendMark::default(), vec![self.entry(index)]);
-            log.append(&[Append { mark, entries, hard_state, snapshot: None, must_sync: true }]).unwrap();
+            log.append(&[Append { mark, entries, hard_state, snapshot: None, must_sync: true, dropped: Vec::new() }])
+                .unwrap();
         }
         log.release(Release::up_to(if self.is_released { Index(APPLIED) } else { Index(0) })).unwrap();
         log.close().unwrap();
