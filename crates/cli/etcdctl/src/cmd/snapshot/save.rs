@@ -67,7 +67,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     cancellation.set_timeout(session.given_timeout(matches));
     let version = download(&session, endpoint, &mut part, &mut cancellation).await?;
     if let Err(cause) = &freshness
-        && let Some(kept) = part.keep_better_target(cause == freshness::UNCHECKED_LEARNER)?
+        && let Some(kept) = part.keep_better_target(cause == freshness::LEARNER_OF_ETCD)?
     {
         log::line(
             "warn",

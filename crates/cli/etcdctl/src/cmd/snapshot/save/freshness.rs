@@ -14,9 +14,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// The interval at which a learner is asked for its position.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The result for every learner that runs etcd, also a healthy one.
-pub const UNCHECKED_LEARNER: &str =
-    "could not be checked, because it is a learner and the position of its leader is unknown";
+/// The result for every learner that runs etcd, also a healthy one. It does not name its leader's URLs.
+pub const LEARNER_OF_ETCD: &str = "could not be checked, because it is a learner that runs etcd";
 
 /// Checks the only endpoint of the session. After success, a new snapshot has all writes from before the check.
 ///
@@ -31,6 +30,7 @@ pub async fn check(session: &Session) -> Result<(), String> {
     match (status.leader, status.is_learner) {
         (0, _) => Err("has no leader, so it is cut off, has another history, or the cluster has no quorum".to_owned()),
         (_, false) => confirm_voter(&client, limit).await,
+        (_, true) if matches!(client.is_quorate().await, Ok(false)) => Err(LEARNER_OF_ETCD.to_owned()),
         (_, true) => confirm_learner(session, status.raft_applied_index, limit / 3).await,
     }
 }
@@ -55,7 +55,8 @@ async fn confirm_voter(client: &Client, limit: Duration) -> Result<(), String> {
 /// A learner refuses linearizable reads, so it must reach the leader's commit index. `limit` applies to each step.
 async fn confirm_learner(session: &Session, mut applied: u64, limit: Duration) -> Result<(), String> {
     let committed = commit_index(session, limit).await;
-    let committed = committed.ok_or(UNCHECKED_LEARNER)?;
+    let committed =
+        committed.ok_or("could not be checked, because it is a learner and the position of its leader is unknown")?;
     let catch_up = async {
         while applied < committed {
             tokio::time::sleep(POLL_INTERVAL).await;

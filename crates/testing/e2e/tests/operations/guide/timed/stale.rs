@@ -7,8 +7,6 @@ use std::time::Duration;
 use testkit::manual::Page;
 use testkit::{Cluster, until};
 
-const UNCHECKED_LEARNER: &str = "could not be checked, because it is a learner";
-
 /// Saves and verifies a snapshot of member `number`. Returns the warning.
 async fn save(page: &Page, number: usize) -> String {
     let save = format!("ETCDCTL_COMMAND_TIMEOUT=6s etcdctl --endpoints 10.0.0.{number}:2379 snapshot save new.db");
@@ -69,7 +67,7 @@ async fn start_with_learner(cluster: &mut Cluster) {
 async fn a_healthy_learner_of_etcd() {
     let mut cluster = Cluster::plan_of("stale-etcd", vec![testkit::etcd_3_7("etcd"); 2], &[]);
     start_with_learner(&mut cluster).await;
-    expect_cause(&Page::read(&cluster), 2, UNCHECKED_LEARNER).await;
+    expect_cause(&Page::read(&cluster), 2, "it is a learner that runs etcd").await;
 }
 
 #[tokio::test]
@@ -82,7 +80,7 @@ async fn a_learner_that_lags() {
     put(&cluster.members[0].client(), "key").await;
     expect_cause(&page, 2, "is a learner, and lags behind its leader").await;
     cluster.members[0].pause();
-    expect_cause(&page, 2, UNCHECKED_LEARNER).await;
+    expect_cause(&page, 2, "it is a learner and the position of its leader is unknown").await;
 }
 
 #[tokio::test]
