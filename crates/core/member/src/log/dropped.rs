@@ -32,10 +32,14 @@ pub fn path_of(entries: &[Entry]) -> Option<String> {
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
 pub fn reserve<D: Disk>(disk: &D) -> Result<(), Fault> {
-    if files::exists(disk, RESERVE)? {
+    let free_bytes = disk.free_bytes(disk::parent(RESERVE)).map_err(at(RESERVE))?;
+    // The last free space is for the logs. Opening the file for writing separates it from a copy with hard links.
+    if free_bytes.is_some_and(|free| free < 2 * RESERVE_BYTES as u64) || disk.open(RESERVE, OpenMode::ReadWrite).is_ok()
+    {
         return Ok(());
     }
-    let written = files::replace(disk, RESERVE, &vec![0; RESERVE_BYTES]);
+    // Zeros would become a hole in a copy.
+    let written = files::replace(disk, RESERVE, &vec![0xff; RESERVE_BYTES]);
     written.inspect_err(|_| drop(disk.remove(&format!("{RESERVE}.tmp"))))
 }
 
@@ -97,7 +101,7 @@ pub fn decode(path: &str, bytes: &Bytes, mut visit: impl FnMut(Entry)) -> Result
     }
     if crc32c::crc32c(content) != u32::from_le_bytes(*checksum) {
         let advice = "Its entries may be wrong or incomplete, so look for the same indexes on the other members";
-        return Err(Fault::corrupt(path, format!("{path} is corrupt. {advice}")));
+        return Err(Fault::Mismatch(format!("{path} is corrupt. {advice}")));
     }
     Ok(())
 }

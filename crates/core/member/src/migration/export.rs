@@ -127,7 +127,7 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     // A link to `--wal-dir` would make a later import look for the log there. This fails for a directory.
     let _ = files::remove(disk, dirs::LOG);
     boot::received::sweep_snapshots(disk, Index::MAX)?;
-    [dirs::STOPPED, dirs::REPAIRING, dirs::ROLLED_BACK, dirs::FORCED]
+    [dirs::STOPPED, dirs::REPAIRING, dirs::ROLLED_BACK, dirs::FORCED, dirs::RESERVE]
         .iter()
         .try_for_each(|marker| files::remove(disk, marker))?;
     boot::tail::forget(disk)?;

@@ -39,6 +39,16 @@ fn a_full_disk_delays_nothing_if_space_was_set_aside() {
 }
 
 #[test]
+fn the_last_free_space_is_not_set_aside() {
+    for (capacity_bytes, is_reserved) in [(3 << 20, false), (5 << 20, true)] {
+        let disk = SimDisk::new(1, SimFaults { capacity_bytes: Some(capacity_bytes), ..SimFaults::default() });
+        prepare(&disk);
+        dropped::reserve(&disk).unwrap();
+        assert_eq!(disk.exists(member::boot::dirs::RESERVE).unwrap(), is_reserved);
+    }
+}
+
+#[test]
 fn a_file_that_was_cut_or_changed_anywhere_is_reported() {
     let disk = healthy_disk();
     let (mut log, batch) = prepare(&disk);
