@@ -33,9 +33,10 @@ pub fn path_of(entries: &[Entry]) -> Option<String> {
 /// If a disk operation fails. The call can be repeated.
 pub fn reserve<D: Disk>(disk: &D) -> Result<(), Fault> {
     let free_bytes = disk.free_bytes(disk::parent(RESERVE)).map_err(at(RESERVE))?;
-    // The last free space is for the logs. Opening the file for writing separates it from a copy with hard links.
-    if free_bytes.is_some_and(|free| free < 2 * RESERVE_BYTES as u64) || disk.open(RESERVE, OpenMode::ReadWrite).is_ok()
-    {
+    // Opening the file for writing separates it from a copy with hard links.
+    let len = || disk.open(RESERVE, OpenMode::ReadWrite).and_then(|file| file.len()).unwrap_or(0);
+    // The last free space is for the logs.
+    if free_bytes.is_some_and(|free| free < 2 * RESERVE_BYTES as u64) || len() == RESERVE_BYTES as u64 {
         return Ok(());
     }
     // Zeros would become a hole in a copy.

@@ -2,6 +2,7 @@
 
 use super::*;
 use disk::{DiskFile, OpenMode};
+use member::boot::dirs::RESERVE;
 use member::log::dropped;
 
 /// A log with six entries, and an append that replaces the last three.
@@ -39,12 +40,13 @@ fn a_full_disk_delays_nothing_if_space_was_set_aside() {
 }
 
 #[test]
-fn the_last_free_space_is_not_set_aside() {
+fn an_emptied_reserve_is_refilled_but_not_with_the_last_free_space() {
     for (capacity_bytes, is_reserved) in [(3 << 20, false), (5 << 20, true)] {
         let disk = SimDisk::new(1, SimFaults { capacity_bytes: Some(capacity_bytes), ..SimFaults::default() });
         prepare(&disk);
+        disk.open(RESERVE, OpenMode::Create).unwrap();
         dropped::reserve(&disk).unwrap();
-        assert_eq!(disk.exists(member::boot::dirs::RESERVE).unwrap(), is_reserved);
+        assert_eq!(disk.open(RESERVE, OpenMode::Read).unwrap().len().unwrap() > 0, is_reserved);
     }
 }
 

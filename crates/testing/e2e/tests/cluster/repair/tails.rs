@@ -6,6 +6,7 @@ use crate::records::records;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use testkit::damage::{self, Log};
+use testkit::manual::Page;
 use testkit::{Cluster, Member, command, http1, ours, until};
 
 const SYNCS: &str = "--unsafe-no-fsync=false";
@@ -101,19 +102,21 @@ async fn a_member_that_returns_after_the_wait_keeps_the_last_copy() {
     member.start();
     assert!(!has_last(member).await);
     member.logged(KEPT).await;
-    let file = data.join(records(member, KEPT)[0]["file"].as_str().expect("a path"));
+    let file = data.join(records(member, KEPT).last().expect("a line")["file"].as_str().expect("a path"));
     until("space is set aside again", async || data.join("member/reserve").exists().then_some(())).await;
     member.terminate().await;
     member.start();
     expect_values(member).await;
-    let print = |file| command::run(command::new(ours("etcdutl")).arg("dropped").arg(file), b"");
-    let lines = String::from_utf8(print(&file).stdout).unwrap();
-    let last: serde_json::Value = serde_json::from_str(lines.lines().last().expect("an entry")).unwrap();
+    let page = Page::read(&cluster);
+    let find = page.commands("The end of a log is lost").remove(0);
+    let lines = page.run(&find.replace("/var/lib/etcd/m3/data", &data.to_string_lossy())).await;
+    let last: serde_json::Value =
+        serde_json::from_str(lines.lines().find(|line| line.contains("bGFzdA==")).expect("an entry")).unwrap();
     assert_eq!(last["put"], serde_json::json!({ "key": "bGFzdA==", "value": BASE64_STANDARD.encode(value) }));
 
     damage::flip_bit(&file, 1000);
     for (path, cause) in [(&file, "corrupt"), (&log, "has no dropped entries"), (&data, "is no file")] {
-        let output = print(path);
+        let output = command::run(command::new(ours("etcdutl")).arg("dropped").arg(path), b"");
         assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
     }
 }
