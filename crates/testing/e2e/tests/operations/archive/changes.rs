@@ -169,7 +169,8 @@ mod with_etcd {
             puts.fold(client.kv().txn(), client::Txn::then).commit().await.expect("a txn");
         }
         let archiver = archive.start(&client.endpoints()[0], FAST).await;
-        client.kv().delete_prefix("/app/").await.expect("a deletion");
+        // On a busy machine etcd answers with its own timeout, and still applies the deletion.
+        testkit::until("the keys are deleted", async || client.kv().delete_prefix("/app/").await.ok()).await;
         let last = put_stored(&client, &archiver, "last", "").await;
         assert_eq!(archiver.metric("timelines_total").await, 1.0);
         archive.expect("", &client, last).await;
