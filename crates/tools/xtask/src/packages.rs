@@ -28,7 +28,7 @@ pub fn check() -> Result<()> {
     fs::create_dir(&outside).with_context(|| format!("cannot create {}", outside.display()))?;
 
     let mut patches = String::from("[patch.crates-io]\n");
-    for name in package()? {
+    for name in package(&outside)? {
         let mut tar = Command::new("tar");
         tar.arg("-xzf").arg(target().join(format!("package/{name}-{VERSION}.crate"))).current_dir(&outside);
         shell::run(tar)?;
@@ -59,11 +59,16 @@ fn cargo(directory: &Path, arguments: &[&str]) -> Command {
 }
 
 /// Packages all crates that may be published, which also builds each from its package. Returns their names.
-fn package() -> Result<Vec<String>> {
+fn package(outside: &Path) -> Result<Vec<String>> {
     let metadata = shell::metadata()?;
     let public = metadata["packages"].as_array().into_iter().flatten().filter(|package| package["publish"].is_null());
     let names: Vec<String> = public.filter_map(|package| Some(package["name"].as_str()?.to_owned())).collect();
     let mut package = cargo(&shell::root(), &["package", "-q", "--locked", "--allow-dirty"]);
+    // Cargo serves the packages from a registry in the target directory, and caches each version for good. Under a new
+    // path it is a new registry, so the crates of an earlier run are not used.
+    fs::create_dir_all(target())?;
+    std::os::unix::fs::symlink(target(), outside.join("target"))?;
+    package.env("CARGO_TARGET_DIR", outside.join("target"));
     package.args(names.iter().flat_map(|name| ["--package", name]));
     shell::run(package).map(|()| names)
 }
