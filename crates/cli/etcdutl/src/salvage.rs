@@ -63,8 +63,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     out::line(&describe(&salvaged, &output))?;
     for dir in &salvaged.with_dropped {
         out::warning(&format!(
-            "the files member/dropped-* of {dir} are not included. Keep them if a member has reported a possible loss, or \
-             was wiped or rolled back. `etcdutl dropped` prints them"
+            "the files member/dropped-* of {dir} are not included. Keep them, because they may have the last copy of \
+             a write. `etcdutl dropped` prints them"
         ));
     }
     if !salvaged.has_quorum {
