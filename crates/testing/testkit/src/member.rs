@@ -170,7 +170,9 @@ impl Member {
     /// If the log cannot be opened, or the program cannot be started.
     pub fn try_start(&mut self) -> io::Result<()> {
         assert!(self.process.is_none(), "{} is already running", self.name);
-        let spawn = || Process::spawn_logged(&mut self.command(), &self.log);
+        // This reads the log, which would block forever in the thread that a slow disk intercepts.
+        let log = log::append(&self.log)?;
+        let spawn = || Process::spawn_into(&mut self.command(), log);
         self.process = Some(match &self.disk {
             Some(disk) => disk.attach(spawn)??,
             None => spawn()?,
@@ -265,9 +267,7 @@ impl Member {
     /// Waits until a complete line of [`Member::output`] contains `text`, and returns the first such line.
     pub async fn logged(&self, text: &str) -> String {
         until(&format!("{} logs {text:?}", self.name), async || {
-            let output = self.output();
-            let line = output.split_inclusive('\n').find(|line| line.contains(text))?;
-            line.strip_suffix('\n').map(str::to_owned)
+            log::complete_lines(&self.output()).find(|line| line.contains(text)).map(str::to_owned)
         })
         .await
     }

@@ -33,7 +33,11 @@ impl Process {
     /// # Errors
     /// If the log cannot be opened, or the program cannot be started.
     pub fn spawn_logged(command: &mut Command, log: &Path) -> io::Result<Process> {
-        let log = File::options().create(true).append(true).open(log)?;
+        Process::spawn_into(command, crate::log::append(log)?)
+    }
+
+    /// Like [`Process::spawn_logged`], with a log that is already open.
+    pub(crate) fn spawn_into(command: &mut Command, log: File) -> io::Result<Process> {
         Process::spawn(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log))
     }
 

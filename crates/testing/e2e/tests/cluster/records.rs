@@ -9,8 +9,7 @@ pub const NO_QUORUM: &str = "no leader: too few members are reachable for a quor
 /// All records. The member must have written nothing else.
 pub fn all_records(member: &Member) -> Vec<Value> {
     let output = member.output();
-    // The last line may be incomplete.
-    let lines = output.split_inclusive('\n').filter(|line| line.ends_with('\n'));
+    let lines = testkit::log::complete_lines(&output);
     lines.map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("no record: {line}"))).collect()
 }
 

@@ -112,9 +112,7 @@ mod with_tools {
         forward(leader, &files, cluster.id(1).await, changes::learner(0xabc, &second)).await;
         // A new member can join beside only one that has no name.
         operator.etcdctl(&format!("member remove {:x}", learner.expect("its id").id)).await.expect(0, &[]);
-        let warning =
-            async || cluster.members[0].output().lines().find(|it| it.contains("all lists")).map(String::from);
-        let warning = until("the difference is logged", warning).await;
+        let warning = cluster.members[0].logged("all lists").await;
         let status = advised(&warning, "migration status");
         operator.paste(status).await.expect(1, &["the member list of m3 differs"]);
 
