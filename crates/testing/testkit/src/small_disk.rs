@@ -57,7 +57,7 @@ impl SmallDisk {
     }
 
     /// The disk's path from outside the namespace.
-    fn root(&self) -> PathBuf {
+    pub fn root(&self) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.holder.pid()));
         root.join(self.mounted_on.strip_prefix("/").expect("an absolute path"))
     }

@@ -3,6 +3,7 @@
 use client::Client;
 use offline::Restore;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
+use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use testkit::{Cluster, Member, TIMEOUT, command};
@@ -54,7 +55,11 @@ fn files(dir: &Path) -> usize {
 
 /// Runs a shell script in the directory of the cluster.
 pub fn run_in(cluster: &Cluster, script: &str) {
+    // `cp` and `rm` fail if a member creates or renames a file after they have listed its directory.
+    let running = || cluster.members.iter().filter(|member| member.is_running());
+    running().for_each(Member::pause);
     command::succeed(Command::new("sh").args(["-ec", script]).current_dir(&cluster.directory), b"");
+    running().for_each(|member| member.signal(Signal::CONT));
 }
 
 /// Gives the member these directories, which are relative to that of the cluster.
@@ -114,7 +119,7 @@ async fn from_the_first_start() {
 
     // A copy of the data directory refers to the same log.
     let copy = cluster.directory.join("copy");
-    command::copy(&cluster.members[0].data, &copy);
+    run_in(&cluster, "cp -a m1 copy");
     let mut other = Cluster::plan("wal-dir-copy", 1, &[]);
     other.members[0].flags(&["--data-dir", &copy.display().to_string()]);
     let output = refuses(&mut other.members[0]).await;

@@ -94,6 +94,8 @@ mod privileged {
         cluster.start_all();
         cluster.make_leader(0).await;
         let page = Page::read(&cluster);
+        // A reserve that fails halfway would free its space again.
+        testkit::until("the reserve exists", async || disk.root().join("member/reserve").exists().then_some(())).await;
         disk.fill();
         let client = cluster.client_of(&[0, 1]);
         let [status, used, largest] = &page.commands("A full disk")[..] else { panic!("three blocks") };
