@@ -385,8 +385,8 @@ fn last_error(log: &Path, start: u64) -> Option<String> {
     let mut end = Vec::new();
     file.take(LOG_TAIL_BYTES).read_to_end(&mut end).ok()?;
     let end = String::from_utf8_lossy(&end);
-    // After a seek into the middle of the log, the first line is incomplete.
-    let lines = end.lines().skip(usize::from(from > start));
+    // After a seek into the middle of the log, the first line is incomplete. After SIGKILL, the last can be.
+    let lines = end.rsplit_once('\n')?.0.lines().skip(usize::from(from > start));
     lines.filter(|line| is_error_line(line)).last().map(str::to_owned)
 }
 
@@ -443,4 +443,16 @@ async fn stop(members: &mut [Member]) {
 fn terminate(pid: u32) {
     let pid = Pid::from_raw(pid as i32).expect("a child has a positive process id");
     let _ = rustix::process::kill_process(pid, Signal::TERM);
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_line_that_is_cut_off_is_no_error() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        for (before, error) in [("", None), ("failed\n", Some("failed"))] {
+            std::fs::write(&log, format!(r#"{before}{{"level":"in"#)).unwrap();
+            assert_eq!(super::last_error(log.path(), 0).as_deref(), error);
+        }
+    }
 }

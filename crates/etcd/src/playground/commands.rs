@@ -5,6 +5,7 @@ use super::member::{Member, PARENT_PID_VARIABLE};
 use super::workspace::Workspace;
 use std::ffi::OsString;
 use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use syntax::shell_word;
@@ -42,7 +43,11 @@ impl Commands {
     /// Starts a member's process, which appends to its existing log.
     pub fn start(&self, member: &mut Member) -> Result<(), String> {
         let unwritable = |error| format!("cannot write {}: {error}", member.log.display());
-        let log = File::options().create(true).append(true).open(&member.log).map_err(unwritable)?;
+        let mut log = File::options().create(true).append(true).open(&member.log).map_err(unwritable)?;
+        if telemetry::logging::ends_mid_line(&member.log) {
+            // A member that was killed can leave half a line. It must start even if the disk is full.
+            let _ = log.write_all(b"\n");
+        }
         let log_start = log.metadata().map_err(unwritable)?.len();
         let mut command = Command::new(&self.program);
         command.args(self.arguments(member)).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);

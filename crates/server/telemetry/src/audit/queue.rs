@@ -1,6 +1,7 @@
 //! The bounded queue of an audit log, and the thread that writes it in batches.
 
 use crate::logging::Rotation;
+use crate::logging::file::Partial;
 use crate::logging::rotating::Rotating;
 use crate::logging::throttle::Throttle;
 use crate::logging::timestamp::rfc3339;
@@ -67,7 +68,7 @@ impl Log {
     pub fn open(path: &Path, rotation: Option<&Rotation>, read_prefixes: &[String]) -> io::Result<Log> {
         let never =
             Rotation { max_bytes: u64::MAX, max_days: None, max_files: None, is_local_time: false, compresses: false };
-        let file = Rotating::open(path, rotation.unwrap_or(&never))?;
+        let file = Rotating::open(path, rotation.unwrap_or(&never), Partial::Remove)?;
         LazyLock::force(&LOST);
         let queue = Arc::new(Queue::default());
         let shared = queue.clone();

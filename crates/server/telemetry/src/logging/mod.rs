@@ -8,6 +8,7 @@
 //! `error!(level = "fatal", …)`. A `Debug` value that parses as a JSON array is written as one. etcd's sampling (the
 //! first 100 equal lines per second) is not implemented.
 
+pub(crate) mod file;
 mod journal;
 pub mod level;
 pub mod outputs;
@@ -25,6 +26,7 @@ use std::time::SystemTime;
 
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
+pub use file::ends_mid_line;
 pub use level::Level;
 pub use record::Record;
 use record::{Line, caller, line_of};

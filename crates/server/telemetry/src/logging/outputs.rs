@@ -1,5 +1,6 @@
 //! Where the log goes: to standard error, to standard output, to files, to the journal, or to several of them.
 
+use super::file::{LineFile, Partial};
 use super::journal::{self, Journal};
 use super::queue::{Queue, Sink};
 use super::recent;
@@ -113,8 +114,10 @@ pub fn open(targets: &Targets) -> Result<(), OpenError> {
     let mut sinks = Vec::new();
     for path in &targets.files {
         let opened = match &targets.rotation {
-            Some(rotation) => Rotating::open(path, rotation).map(Sink::Rotating),
-            None => File::options().create(true).append(true).open(path).map(Sink::File),
+            Some(rotation) => Rotating::open(path, rotation, Partial::Keep).map(Sink::Rotating),
+            None => {
+                File::options().create(true).append(true).open(path).map(|file| Sink::File(LineFile::new(file, path)))
+            }
         };
         sinks.push(opened.map_err(|error| OpenError::File(path.clone(), error))?);
     }

@@ -4,6 +4,7 @@
 //! it, because one of them runs raft. A full queue drops its oldest line, so that it keeps the reason for an exit. The
 //! number of dropped lines is logged after the next successful write.
 
+use super::file::{LineFile, Partial};
 use super::journal::Journal;
 use super::level::Level;
 use super::record::{Line, Record, line_of};
@@ -12,7 +13,6 @@ use crate::metrics::REGISTRY;
 use locks::{Condvar, Mutex, MutexGuard};
 use prometheus::IntCounter;
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io::{self, Write};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
@@ -33,7 +33,7 @@ pub(super) static DROPPED: LazyLock<IntCounter> = LazyLock::new(|| {
 /// One output.
 pub(super) enum Sink {
     Stream(Box<dyn Write + Send>),
-    File(File),
+    File(LineFile),
     Rotating(Rotating),
     Journal(Journal),
 }
@@ -43,7 +43,7 @@ impl Sink {
         let text = line.text.as_bytes();
         match self {
             Sink::Stream(stream) => stream.write_all(text),
-            Sink::File(file) => file.write_all(text),
+            Sink::File(file) => file.write(text, Partial::Keep),
             Sink::Rotating(file) => file.write(text),
             // As in etcd, fall back to stderr if the journal is unavailable.
             Sink::Journal(journal) => journal.send(line).or_else(|_| io::stderr().write_all(text)),
@@ -204,7 +204,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log/etcd.log");
         let rotation = Rotation { max_bytes: 3, ..Rotation::read("{}").unwrap() };
-        let queue = Queue::start(Sink::Rotating(Rotating::open(&path, &rotation).unwrap())).unwrap();
+        let queue = Queue::start(Sink::Rotating(Rotating::open(&path, &rotation, Partial::Keep).unwrap())).unwrap();
         let flush = || queue.flush(Instant::now() + TIMEOUT);
         queue.push(line("1\n".to_owned()));
         flush();

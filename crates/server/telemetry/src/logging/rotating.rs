@@ -1,9 +1,10 @@
 //! A log file that is rotated when it is full (`--enable-log-rotation`).
 
+use super::file::{LineFile, Partial};
 use super::rotation::{Backups, Rotation, new_file};
 use jiff::{SignedDuration, Timestamp};
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -15,9 +16,10 @@ const NAMES_TRIED: i64 = 100;
 pub(crate) struct Rotating {
     path: PathBuf,
     max_bytes: u64,
+    partial: Partial,
     backups: Backups,
     /// The open file and its length. `None` if it must be opened, for example after an error.
-    current: Option<(File, u64)>,
+    current: Option<(LineFile, u64)>,
     /// Wakes the thread that deletes and compresses old files. That work is too slow for the writing thread.
     clean_up: SyncSender<()>,
 }
@@ -27,7 +29,7 @@ impl Rotating {
     ///
     /// # Errors
     /// If the file cannot be opened or the thread cannot start.
-    pub fn open(path: &Path, rotation: &Rotation) -> io::Result<Rotating> {
+    pub fn open(path: &Path, rotation: &Rotation, partial: Partial) -> io::Result<Rotating> {
         let (clean_up, wakeups) = sync_channel(1);
         let backups = Backups::new(path, rotation.clone());
         std::thread::Builder::new().name("log-backups".to_owned()).spawn(move || {
@@ -37,8 +39,14 @@ impl Rotating {
             }
         })?;
         let backups = Backups::new(path, rotation.clone());
-        let mut rotating =
-            Rotating { path: path.to_owned(), max_bytes: rotation.max_bytes, backups, current: None, clean_up };
+        let mut rotating = Rotating {
+            path: path.to_owned(),
+            max_bytes: rotation.max_bytes,
+            partial,
+            backups,
+            current: None,
+            clean_up,
+        };
         rotating.current = Some(rotating.reopen()?);
         rotating.wake();
         Ok(rotating)
@@ -47,7 +55,7 @@ impl Rotating {
     /// Appends whole lines. They are never split between two files.
     ///
     /// # Errors
-    /// If they are not written completely. A written part is removed, so that it does not damage the next line.
+    /// If they are not written completely.
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
         let length = line.len() as u64;
         let (mut file, mut size) = match self.current.take() {
@@ -55,25 +63,13 @@ impl Rotating {
             None => self.reopen()?,
         };
         if size > 0 && size + length > self.max_bytes {
+            // Readers concatenate rotated files. A failure must not prevent the rotation, which can free space.
+            let _ = file.end_line();
             drop(file);
-            (file, size) = (self.rotate(Timestamp::now())?, 0);
+            (file, size) = (LineFile::new(self.rotate(Timestamp::now())?, &self.path), 0);
             self.wake();
         }
-        let mut rest = line;
-        while !rest.is_empty() {
-            match file.write(rest) {
-                Ok(written @ 1..) => rest = &rest[written..],
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                failed => {
-                    let written = (line.len() - rest.len()) as u64;
-                    // A pipe or a device cannot be truncated.
-                    if written > 0 {
-                        let _ = file.metadata().and_then(|found| file.set_len(found.len().saturating_sub(written)));
-                    }
-                    return Err(failed.err().unwrap_or(io::ErrorKind::WriteZero.into()));
-                }
-            }
-        }
+        file.write(line, self.partial)?;
         self.current = Some((file, size + length));
         Ok(())
     }
@@ -84,18 +80,16 @@ impl Rotating {
         self.current.take_if(|(file, _)| identity(file.metadata()) != identity(fs::metadata(&self.path)));
     }
 
-    fn reopen(&self) -> io::Result<(File, u64)> {
-        match File::options().append(true).open(&self.path) {
-            Ok(file) => {
-                let size = file.metadata()?.len();
-                Ok((file, size))
-            }
+    fn reopen(&self) -> io::Result<(LineFile, u64)> {
+        let file = match File::options().append(true).open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 fs::create_dir_all(self.backups.folder())?;
-                Ok((new_file(&self.path, None)?, 0))
+                new_file(&self.path, None)?
             }
-            Err(error) => Err(error),
-        }
+            opened => opened?,
+        };
+        let file = LineFile::new(file, &self.path);
+        file.next_offset().map(|size| (file, size))
     }
 
     /// Renames the current file and creates a new one with the same owner and permissions.
@@ -138,7 +132,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/etcd.log");
         let rotation = Rotation { max_bytes: 10, ..Rotation::read("{}").unwrap() };
-        let mut log = Rotating::open(&path, &rotation).unwrap();
+        let mut log = Rotating::open(&path, &rotation, Partial::Keep).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
         log.write(b"12345\n").unwrap();
         log.write(b"123\n").unwrap();
@@ -148,7 +142,7 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o640);
         drop(log);
         // An existing file is appended to. A line above the size limit gets its own file.
-        let mut log = Rotating::open(&path, &rotation).unwrap();
+        let mut log = Rotating::open(&path, &rotation, Partial::Keep).unwrap();
         log.write(b"b\n").unwrap();
         log.write(b"longer than ten\n").unwrap();
         let written = contents(path.parent().unwrap());
@@ -156,10 +150,23 @@ mod tests {
     }
 
     #[test]
+    fn an_incomplete_line_is_ended_with_and_without_a_rotation() {
+        for (max_bytes, expected) in [(6, &["cut\na\n"][..]), (5, &["cut\n", "a\n"])] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("etcd.log");
+            fs::write(&path, "cut").unwrap();
+            let rotation = Rotation { max_bytes, ..Rotation::read("{}").unwrap() };
+            Rotating::open(&path, &rotation, Partial::Keep).unwrap().write(b"a\n").unwrap();
+            assert_eq!(contents(directory.path()), expected);
+        }
+    }
+
+    #[test]
     fn rotation_recreates_a_removed_directory() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log/etcd.log");
-        let mut log = Rotating::open(&path, &Rotation { max_bytes: 10, ..Rotation::read("{}").unwrap() }).unwrap();
+        let mut log =
+            Rotating::open(&path, &Rotation { max_bytes: 10, ..Rotation::read("{}").unwrap() }, Partial::Keep).unwrap();
         log.write(b"12345678\n").unwrap();
         fs::remove_dir_all(path.parent().unwrap()).unwrap();
         // Writes fail while a file occupies the directory's path, and resume afterwards.

@@ -117,9 +117,11 @@ async fn the_playground_starts_stops_and_keeps_its_data() {
         let port = ports.port(0) + 10 * number;
         Member::new("m", testkit::our_program(), &directory, port, port + 1)
     };
+    let log = directory.join("data/m1.log");
     for round in 0..2 {
         let mut playground = Playground::start(&directory, &ports, &[]);
         playground.wait_for_banner().await;
+        assert_eq!(testkit::log::read(&log).starts_with("half a line\n{"), round == 1);
         for number in 0..3 {
             let endpoint = format!("127.0.0.1:{}", ports.port(0) + 10 * number);
             playground.wait_for("out", &endpoint).await;
@@ -135,6 +137,7 @@ async fn the_playground_starts_stops_and_keeps_its_data() {
         assert_eq!(ended.code(), Some(0));
         assert!(output().contains("stopped; the data stays in"), "{}", output());
         assert_eq!(running(&directory), []);
+        std::fs::write(&log, "half a line").expect("the log can be written");
     }
 }
 

@@ -65,6 +65,28 @@ async fn rotation_keeps_all_lines_whole_and_private() {
 }
 
 #[tokio::test]
+async fn a_line_that_a_crash_cut_off_damages_no_later_record() {
+    const FRAGMENT: &str = r#"{"time":"20"#;
+    let log = Log::new();
+    let plain = log.directory.join("etcd.log");
+    let flags = [&*log.flag(), &format!("--log-outputs=stderr,{}", plain.display())];
+    let mut cluster = Cluster::plan("audit-cut", 1, &flags);
+    for path in [&log.path(), &plain, &cluster.members[0].log] {
+        std::fs::write(path, FRAGMENT).expect("a file");
+    }
+    cluster.start_all();
+    cluster.leader().await;
+    cluster.client().kv().put("after", "").await.expect("a put");
+    cluster.members[0].terminate().await;
+
+    let later = |text: String| parse(text.strip_prefix(&format!("{FRAGMENT}\n")).expect("the fragment has a line"));
+    assert_eq!(count(&later(log.text())), (1, 0));
+    let output = cluster.members[0].output();
+    let on_stderr: String = testkit::log::complete_lines(&output).flat_map(|line| [line, "\n"]).collect();
+    assert!(parse(&on_stderr).contains(&later(testkit::log::read(&plain))[0]));
+}
+
+#[tokio::test]
 async fn a_moved_file_is_created_again() {
     let mut log = Log::new();
     let mut cluster = Cluster::start("audit-moved", 1, &[&log.flag()]).await;
@@ -144,6 +166,32 @@ async fn an_unusable_path_fails_the_start() {
 mod privileged {
     use super::*;
     use testkit::small_disk::SmallDisk;
+
+    /// `tail -f` and log shippers would read the whole file again.
+    #[tokio::test]
+    async fn a_full_disk_does_not_truncate_the_diagnostic_log() {
+        for rotation in ["--enable-log-rotation=false", "--enable-log-rotation"] {
+            let log = Log::new();
+            let disk = SmallDisk::mount(&log.directory, "size=1m");
+            let (outputs, file) = (log.directory.join("etcd.log"), disk.root().join("etcd.log"));
+            let before = format!("{}\n", "x".repeat((64 << 10) - 5));
+            std::fs::write(&file, &before).expect("a file");
+            disk.fill();
+            let flags = [&format!("--log-outputs={}", outputs.display()), rotation];
+            let mut cluster = Cluster::plan("log-full", 1, &flags);
+            disk.attach_to(&mut cluster.members[0]);
+            cluster.start_all();
+            cluster.leader().await;
+            let page = async || http1::get(cluster.members[0].client_port, "/metrics").await.text();
+            until("a write fails", async || (!page().await.contains("log_lines_dropped_total 0")).then_some(())).await;
+            disk.free();
+            cluster.members[0].terminate().await;
+
+            let text = testkit::log::read(&file);
+            let later = text[before.len()..].strip_prefix("{\"le\n").expect("the written part has its own line");
+            assert!(parse(later).iter().any(|record| record["count"].is_u64()), "{later}");
+        }
+    }
 
     /// The disk fills up in the middle of a line.
     #[tokio::test]
