@@ -87,7 +87,9 @@ pub enum Error {
         source: quorate_client::Error,
     },
     /// The cluster accepts no further learner.
-    #[error("the learner at {urls} is not promoted yet; start it, or run `etcdctl member remove {id:x}` ({source})")]
+    #[error(
+        "the learner at {urls} is not promoted yet; start it and try again when it votes, or run `etcdctl member remove {id:x}` ({source})"
+    )]
     PendingLearner {
         /// The id of the existing learner.
         id: u64,

@@ -140,8 +140,9 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
     size_advice(members as u64).iter().for_each(|advice| out::warning(advice));
     out::line(&format!(
         "Removed {name}, and revoked the certificates of its host.\n\n\
-         1. Stop and disable its member. Delete its folder, unless it may have writes that the cluster lacks, as after\n   \
-         a lost majority. If the host was stolen, also run `etcdutl cluster rotate`.\n   \
+         1. Stop and disable its member. When the others are healthy, delete its folder here and on its host,\n   \
+         unless it may have writes that the cluster lacks, as after a lost majority.\n   \
+         If the host was stolen, also run `etcdutl cluster rotate`.\n   \
          If it had credentials of an archive, replace them: they can still delete it.\n\
          2. {COPY_LISTS}\n\
          3. Replace your backup of the admin folder, and load the new endpoints:\n\n     . {}",
@@ -188,7 +189,7 @@ pub fn rotated(step: Step, rotation: Rotation, renewed: &Renewed) -> Result<()> 
              `etcdutl cluster rotate --finish`."
         ),
         Step::Finish => format!(
-            "\n{copy}\n2. Give each client its new files. It then trusts the old authority only if that has the same root.\n3. Open \
+            "\n{copy}\n2. Give each client its new files. It then rejects the old authority, unless your company's root signed both.\n3. Open \
              connections continue. If a key was stolen, restart the members one at a time.\n4. Check the hosts \
              with `etcdctl doctor --production`, and replace your backup of these folders."
         ),

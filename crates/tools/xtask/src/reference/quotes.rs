@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::fs;
 
 /// The first words of commands, and of HAProxy's settings.
-const COMMANDS: &str = "apt cargo chown crictl ctr curl date docker etcdctl etcdutl findmnt helm install iostat ip \
-    journalctl kubeadm kubectl mode mv openssl patronictl podman printf proto rustup scp sha256sum skopeo ssh ssl \
-    systemctl timedatectl ulimit";
+const COMMANDS: &str = "age-keygen apt cargo chown crictl ctr curl date docker etcdctl etcdutl findmnt helm install \
+    iostat ip journalctl kubeadm kubectl mode mv openssl patronictl podman printf proto rustup scp sha256sum skopeo \
+    ssh ssl systemctl timedatectl ulimit";
 
 /// The messages of hyper, of the operating system and of Python.
 const FOREIGN: [&str; 3] = [
