@@ -41,6 +41,8 @@ async fn add_last(cluster: &mut Cluster, through: usize) {
 /// Requests a promotion on the peer port. Returns the status code and the body.
 async fn promote(member: &Member, id: &str) -> (u16, String) {
     let answer = http1::post(member.peer_port, &format!("/members/promote/{id}"), "").await;
+    // etcd silently drops a configuration change while the previous one is pending, so a put separates them.
+    member.client().kv().put("between", "").await.expect("a put");
     (answer.status.as_u16(), answer.text())
 }
 

@@ -179,8 +179,10 @@ async fn frequent_leader_changes_are_found() {
 async fn filling(program: PathBuf) {
     let (cluster, files) = secured("doctor-quota", vec![program], &["--quota-backend-bytes=2000000"]).await;
     let (member, client) = (&cluster.members[0], cluster.members[0].client());
-    for number in 0..17 {
-        put(&client, format!("k{number}"), vec![7; 100_000]).await;
+    // Each commit of etcd copies the last few values, and the old pages count. Large ones could exceed the quota.
+    put(&client, "k-largest", vec![7; 20_000]).await;
+    for number in 0..168 {
+        put(&client, format!("k{number}"), vec![7; 10_000]).await;
     }
     let report = diagnosed(member, "", &["quota: the database uses"]).await;
     assert!(report["findings"][0]["evidence"].as_str().is_some_and(|text| text.contains("of 2.0 MB")), "{report}");
@@ -189,7 +191,7 @@ async fn filling(program: PathBuf) {
     testkit::until("the quota is exceeded", async || client.put(more.clone()).await.err()).await;
     let operator = Operator::at(member, &files, Style::Password);
     let alarm = operator.finding("alarm", "NOSPACE is active").await;
-    operator.follow(&alarm, "du --depth").await.expect(0, &["k16"]);
+    operator.follow(&alarm, "du --depth").await.expect(0, &["k-largest"]);
     operator.etcdctl("del k --prefix").await.expect(0, &[]);
     let revision = &operator.etcdctl("del more -w json").await.json()["header"]["revision"];
     let alarm = operator.finding("alarm", &format!("compaction {revision} ")).await;
