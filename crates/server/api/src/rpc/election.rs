@@ -91,7 +91,7 @@ pub(super) async fn observe(
         Err(Error::Refused(_)) => return Ok(()),
         Err(error) => return Err(without_code(&error)),
     };
-    let mut observer = Observer { actor: Actor::new(&permit), outbound, queue, last_sent: 0 };
+    let mut observer = Observer { actor: Actor::new(&permit), outbound, queue, last_sent: None };
     loop {
         now = match observer.follow_leader(now).await? {
             End::Deleted(revision) => revision,
@@ -105,8 +105,9 @@ struct Observer<'a> {
     actor: Actor,
     outbound: Responses<'a>,
     queue: Queue,
-    /// The revision of the last value sent. It prevents a duplicate after a compaction.
-    last_sent: i64,
+    /// The key and revision of the last value sent, which prevent a duplicate after a compaction. The revision alone is
+    /// not enough, because one txn can write several candidates.
+    last_sent: Option<(Bytes, i64)>,
 }
 
 /// Why the observer stopped following a leader.
@@ -138,13 +139,14 @@ impl Observer<'_> {
         );
         self.send_value(now, kv).await?;
         loop {
-            let Some(Response { revision, events, .. }) = self.next(&mut watching).await? else {
+            let Some(Response { events, .. }) = self.next(&mut watching).await? else {
                 return Ok(End::Interrupted);
             };
             for event in events {
                 let kv = decoded(&event.kv);
                 match event.kind {
-                    EventKind::Put => self.send_value(revision, kv).await?,
+                    // A response from history has the store's revision, which may be past that of the next leader.
+                    EventKind::Put => self.send_value(kv.mod_revision, kv).await?,
                     EventKind::Delete => return Ok(End::Deleted(kv.mod_revision)),
                 }
             }
@@ -183,10 +185,11 @@ impl Observer<'_> {
     }
 
     async fn send_value(&mut self, revision: i64, kv: KeyValue) -> Result<(), Status> {
-        if kv.mod_revision == self.last_sent {
+        let value = Some((kv.key.clone(), kv.mod_revision));
+        if value == self.last_sent {
             return Ok(());
         }
-        self.last_sent = kv.mod_revision;
+        self.last_sent = value;
         self.outbound.ready().await?;
         self.outbound.send(response(&self.actor.handle, revision, kv))
     }

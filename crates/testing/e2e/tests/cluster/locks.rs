@@ -1,6 +1,6 @@
 //! Locks and elections have one holder at a time, in arrival order. A cancelled waiter leaves nothing behind.
 
-use client::Client;
+use client::{Client, Op};
 use prost::Message;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
@@ -309,6 +309,33 @@ async fn an_observer_sees_very_long_values() {
     for value in values {
         let response: LeaderResponse = seen.next().await.expect("the stream is open");
         assert!(response.kv.expect("a leader").value == value, "the value of {}", value[0]);
+    }
+}
+
+/// A slow observer is served from history, and must get the same responses as one that keeps up.
+#[tokio::test]
+async fn a_slow_observer_sees_each_leader_at_its_revision() {
+    let cluster = Cluster::start("locks-observe-slow", 1, &[]).await;
+    let kv = cluster.client().kv();
+    let put = async |key, bytes| (key, kv.put(key, vec![0; bytes]).await.expect("a put"));
+    let delete = async |key| kv.txn().then(Op::delete(key)).commit().await.expect("a deletion").revision();
+    let mut expected = vec![put("e/a", 0).await];
+    let mut connection = http2::Client::connect(cluster.members[0].client_port).await;
+    let mut call = connection.start(path::ELECTION_OBSERVE, &LeaderRequest { name: "e".into() });
+    let mut seen = http2::Reader::new(call.body().await);
+    // These values fill the flow-control window, so that the observer falls behind.
+    for _ in 0..3 {
+        expected.push(put("e/a", 500_000).await);
+    }
+    // Two candidates that share a revision are still two leaders.
+    kv.txn().then(Op::put("e/b", "")).then(Op::put("e/c", "")).commit().await.expect("a txn");
+    put("e/d", 0).await;
+    expected.extend([("e/b", delete("e/a").await), ("e/c", delete("e/b").await)]);
+    expected.extend([put("e/c", 1).await, put("e/c", 2).await, ("e/d", delete("e/c").await), put("e/d", 1).await]);
+    for (key, revision) in expected {
+        let response: LeaderResponse = seen.next().await.expect("the stream is open");
+        let found = (response.kv.expect("a leader").key, response.header.expect("a header").revision);
+        assert_eq!(found, (key.into(), revision));
     }
 }
 
