@@ -191,8 +191,10 @@ impl Leaders {
             },
             State::Vacant(changes) => {
                 let response = changes.receive().await?;
-                let put = response.events.into_iter().find(|event| event.r#type() == EventType::Put);
-                if let Some(leader) = put.and_then(|event| event.kv) {
+                let puts = response.events.into_iter().filter(|event| event.r#type() == EventType::Put);
+                // Among the candidates of one txn, the lowest key leads, as in a read of the queue.
+                let first = puts.filter_map(|event| event.kv).min_by_key(|kv| (kv.mod_revision, kv.key.clone()));
+                if let Some(leader) = first {
                     let revision = leader.mod_revision;
                     self.follow(ResponseHeader { revision, ..response.header.unwrap_or_default() }, leader);
                 }

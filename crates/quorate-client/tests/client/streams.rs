@@ -206,6 +206,26 @@ async fn the_header_of_an_observer_belongs_to_the_delivered_leader() {
 }
 
 #[tokio::test]
+async fn the_lowest_key_of_the_first_txn_wins_a_vacant_election() {
+    clock::start();
+    let server = Server::new(|_, path, _| {
+        let put = |(name, revision): (&'static str, i64)| Event {
+            kv: Some(KeyValue { key: name.into(), ..key(revision) }),
+            ..Event::default()
+        };
+        match path {
+            path::WATCH => {
+                body(&WatchResponse { events: [("e/c", 2), ("e/b", 2), ("e/a", 3)].map(put).into(), ..change(3) })
+            }
+            _ => body(&RangeResponse { header: header(1), ..RangeResponse::default() }),
+        }
+    })
+    .await;
+    let mut observer = client(&[&server.endpoint]).election("e").observe();
+    assert_eq!(timeout(SHORT_TIMEOUT, observer.recv()).await.unwrap().unwrap().key, "e/b");
+}
+
+#[tokio::test]
 async fn a_dropped_stream_sends_nothing_more() {
     clock::start();
     let server = Server::new(|_, _, _| body(&LeaseKeepAliveResponse { ttl: 1, ..Default::default() })).await;

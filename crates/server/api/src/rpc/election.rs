@@ -94,7 +94,7 @@ pub(super) async fn observe(
     let mut observer = Observer { actor: Actor::new(&permit), outbound, queue, last_sent: None };
     loop {
         now = match observer.follow_leader(now).await? {
-            End::Deleted(revision) => revision,
+            End::Changed(revision) => revision,
             End::Interrupted => handle.view().revision(),
         };
     }
@@ -112,23 +112,20 @@ struct Observer<'a> {
 
 /// Why the observer stopped following a leader.
 enum End {
-    /// The leader's key was deleted in this revision.
-    Deleted(i64),
+    /// The leader's key was deleted in this revision, or the first candidate arrived. Its View is published, because
+    /// closing a watch stream waits for the publisher.
+    Changed(i64),
     /// The next events have been compacted, or the user has lost the permission.
     Interrupted,
 }
 
 impl Observer<'_> {
-    /// Streams the values of the leader at revision `now`, or of the next leader if there is none, until its key is
-    /// deleted.
+    /// Streams the values of the leader at revision `now`, if there is one, until the leader changes.
     async fn follow_leader(&mut self, now: i64) -> Result<End, Status> {
         let view = self.actor.view(self.queue.read()).map_err(|error| without_code(&error))?;
-        let (kv, now) = match oldest(&self.actor, view, &self.queue, now).await {
-            Ok(Some(kv)) => (kv, now),
-            Ok(None) => match self.first_after(now).await? {
-                Some(kv) => (kv.clone(), kv.mod_revision),
-                None => return Ok(End::Interrupted),
-            },
+        let kv = match oldest(&self.actor, view, &self.queue, now).await {
+            Ok(Some(kv)) => kv,
+            Ok(None) => return self.await_candidate(now).await,
             Err(ReadError::Refusal(Refusal::Compacted)) => return Ok(End::Interrupted),
             Err(error) => return Err(read_error(&self.actor.handle, error)),
         };
@@ -147,14 +144,14 @@ impl Observer<'_> {
                 match event.kind {
                     // A response from history has the store's revision, which may be past that of the next leader.
                     EventKind::Put => self.send_value(kv.mod_revision, kv).await?,
-                    EventKind::Delete => return Ok(End::Deleted(kv.mod_revision)),
+                    EventKind::Delete => return Ok(End::Changed(kv.mod_revision)),
                 }
             }
         }
     }
 
-    /// Waits for the first candidate of an empty queue. Returns `None` if the watch is canceled.
-    async fn first_after(&self, now: i64) -> Result<Option<KeyValue>, Status> {
+    /// Waits until an empty queue has a candidate. If a txn adds several, the first event need not be the leader's.
+    async fn await_candidate(&self, now: i64) -> Result<End, Status> {
         let mut watching = Pieces::open(&self.actor);
         watching.stream.create(
             self.actor.caller.clone(),
@@ -167,7 +164,7 @@ impl Observer<'_> {
             },
         );
         let response = self.next(&mut watching).await?;
-        Ok(response.map(|response| decoded(&response.events[0].kv)))
+        Ok(response.map_or(End::Interrupted, |response| End::Changed(decoded(&response.events[0].kv).mod_revision)))
     }
 
     /// Waits until the client can receive, then returns the next response with events. Returns `None` if the watch is

@@ -332,6 +332,10 @@ async fn a_slow_observer_sees_each_leader_at_its_revision() {
     put("e/d", 0).await;
     expected.extend([("e/b", delete("e/a").await), ("e/c", delete("e/b").await)]);
     expected.extend([put("e/c", 1).await, put("e/c", 2).await, ("e/d", delete("e/c").await), put("e/d", 1).await]);
+    // The lowest key of a txn also wins a vacant election.
+    delete("e/d").await;
+    let both = kv.txn().then(Op::put("e/f", "")).then(Op::put("e/e", "")).commit().await.expect("a txn");
+    expected.extend([("e/e", both.revision()), ("e/f", delete("e/e").await)]);
     for (key, revision) in expected {
         let response: LeaderResponse = seen.next().await.expect("the stream is open");
         let found = (response.kv.expect("a leader").key, response.header.expect("a header").revision);
