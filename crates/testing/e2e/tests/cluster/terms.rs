@@ -1,9 +1,10 @@
 //! A response has the term of the entries that it reflects. Patroni detects a stale member by it.
 
+use client::{Client, Config};
 use proto::etcdserverpb::{RangeRequest, ResponseHeader, WatchCreateRequest};
 use rustix::process::Signal;
 use std::path::PathBuf;
-use testkit::{Cluster, ELECTIONS, http1, in_time, until};
+use testkit::{Cluster, ELECTIONS, TIMEOUT, http1, in_time, until};
 
 fn stale_read() -> RangeRequest {
     RangeRequest { key: "k".into(), serializable: true, count_only: true, ..RangeRequest::default() }
@@ -13,7 +14,10 @@ fn stale_read() -> RangeRequest {
 async fn a_follower_that_catches_up_answers_with_the_term_of_each_revision() {
     let cluster = Cluster::start("terms-catch-up", 3, &[]).await;
     cluster.make_leader(1).await;
-    let (follower, leader) = (cluster.members[0].client(), cluster.members[1].client());
+    // An unanswered ping must not end the watch while the follower is paused.
+    let patient =
+        Config { keep_alive_time: TIMEOUT, timeout: Some(TIMEOUT), ..Config::to([cluster.members[0].endpoint()]) };
+    let (follower, leader) = (Client::new(patient).unwrap(), cluster.members[1].client());
     let mut watch = follower.watch_stream(WatchCreateRequest { key: "k".into(), ..Default::default() }).await.unwrap();
     watch.next().await.unwrap();
     let write = async || {

@@ -183,6 +183,10 @@ async fn filling(program: PathBuf) {
     put(&client, "k-largest", vec![7; 20_000]).await;
     for number in 0..168 {
         put(&client, format!("k{number}"), vec![7; 10_000]).await;
+        // On a slow machine etcd commits more often, and so needs more pages for the same values.
+        if member.program != our_program() && client.status().await.expect("a status").db_size > 1_800_000 {
+            break;
+        }
     }
     let report = diagnosed(member, "", &["quota: the database uses"]).await;
     assert!(report["findings"][0]["evidence"].as_str().is_some_and(|text| text.contains("of 2.0 MB")), "{report}");
