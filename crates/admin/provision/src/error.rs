@@ -198,6 +198,8 @@ pub enum Warning {
     Skipped(PathBuf, Skip),
     /// Without the cluster, only the removals in the admin folder are known.
     RemovalsUnknown,
+    /// This member has not confirmed that it can use the files of a rotation.
+    MayBeOlder(String),
     /// This file has none of these URLs of the members.
     EndpointsKept(PathBuf, Vec<String>),
     /// These members know no revocations.
@@ -257,6 +259,11 @@ impl fmt::Display for Warning {
             Warning::RemovalsUnknown => out.write_str(
                 "no quorum answers, so removals with etcdctl are unknown. Do not hand out the folder of a removed \
                  member or a deleted user",
+            ),
+            Warning::MayBeOlder(member) => write!(
+                out,
+                "{member} may still have an older Quorate, which cannot use the new files. Check that it is upgraded \
+                 before you continue"
             ),
             Warning::EndpointsKept(path, urls) => write!(
                 out,

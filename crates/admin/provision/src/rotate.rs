@@ -91,8 +91,11 @@ pub async fn rotate(
         running => running?,
     };
     let mut folders = folders::all(admin, running.as_ref(), warn)?;
-    if let (Some(running), true) = (&running, admin.trusts_shared_keys()?) {
-        folders.extend(folders::for_remaining_members(admin, running, &folders)?);
+    if admin.trusts_shared_keys()? {
+        warn_of_builds(running.as_ref(), warn);
+        if let Some(running) = &running {
+            folders.extend(folders::for_remaining_members(admin, running, &folders)?);
+        }
     }
     let rotation = match step {
         Step::Begin if is_in_progress => Rotation::InProgress,
@@ -121,6 +124,19 @@ pub async fn rotate(
         Step::Finish => Rotation::NotInProgress,
     };
     Ok((rotation, update::renew_folders(admin, folders, running.as_ref(), &Changes::default(), warn)?))
+}
+
+/// Shared keys come from an older build, which a member that is slow, down or not started may still have. That build
+/// could begin a rotation without them, so this is no error. The last step needs all that have started.
+fn warn_of_builds(running: Option<&Running>, warn: Warn<'_>) {
+    let Some(running) = running else { return warn(Warning::MayBeOlder("any member".to_owned())) };
+    for member in running.members.iter().filter(|it| running.identities(it).is_none()) {
+        warn(Warning::MayBeOlder(if member.name.is_empty() {
+            member.peer_urls.join(",")
+        } else {
+            member.name.clone()
+        }));
+    }
 }
 
 /// Whether another copy of the admin folder has begun a rotation.

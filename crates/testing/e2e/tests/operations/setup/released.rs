@@ -21,6 +21,7 @@ async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
     for (user, folder) in [("root", "cluster/admin"), ("app", "old"), ("gone", "gone")] {
         mint::client(&setup.path("hosts/m1"), user, &setup.pair(folder));
     }
+    expect_warning_about(&setup, "any member").await;
     setup.start_all().await;
     let port = setup.cluster.members[0].client_port;
     setup
@@ -37,7 +38,8 @@ async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
     assert!(finding.contains("etcdutl cluster rotate"), "{finding}");
 
     copy_host(&setup, "m1", "before").await;
-    setup.admin("etcdutl cluster rotate").await;
+    let begun = setup.admin("etcdutl cluster rotate 2>&1").await;
+    assert!(!begun.contains("m1 may still have"), "{begun}");
     setup.expect_access("app").await;
     setup.update_host(0).await;
     setup.expect_access("../old").await;
@@ -46,6 +48,14 @@ async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
     setup.update_host(0).await;
     setup.expect_access("app").await;
     expect_separate_keys(&setup).await;
+}
+
+/// Rotates a copy of the folders while `member` is down. Each step must warn of its build, and the last must fail.
+async fn expect_warning_about(setup: &Setup, member: &str) {
+    let warning = format!("{member} may still have an older Quorate");
+    let begun = setup.admin("cp -rp cluster copy; . copy/admin/env; etcdutl cluster rotate 2>&1").await;
+    assert!(begun.contains(&warning), "{begun}");
+    setup.refused(". copy/admin/env; etcdutl cluster rotate --finish", &warning).await;
 }
 
 /// Asserts that neither the files in `stolen` nor the current ones of m1 give a client's access.
@@ -57,7 +67,7 @@ async fn expect_separate_keys(setup: &Setup) {
 
 mod with_tools {
     use super::super::certificates::rotate;
-    use super::{Setup, copy_host, expect_separate_keys};
+    use super::{Setup, copy_host, expect_separate_keys, expect_warning_about};
     use client::{Client, Config};
     use std::cell::Cell;
     use testkit::{Member, TIMEOUT, our_program, released};
@@ -91,8 +101,11 @@ mod with_tools {
         };
         let operate = async {
             for number in 0..3 {
-                setup.refused("etcdutl cluster rotate", "upgrade").await;
+                setup.refused("etcdutl cluster rotate", "Do the upgrade first").await;
                 setup.cluster.members[number].terminate().await;
+                if number == 2 {
+                    expect_warning_about(&setup, "m3").await;
+                }
                 setup.cluster.members[number].program = our_program();
                 setup.start_all().await;
             }
