@@ -1,8 +1,8 @@
 //! Rust types for etcd's protobuf messages, both those on the network and those on disk.
 //!
 //! The files in `proto/` are written for this project. Their packages, names and numbers are etcd's, because clients
-//! and peers depend on them. `prost` generates the types at build time, with one module per package. All `bytes` fields
-//! are [`bytes::Bytes`], so decoding shares the receive buffer instead of copying it.
+//! and peers depend on them. `cargo x fix` writes the types to `generated/`, with one module per package. All `bytes`
+//! fields are [`bytes::Bytes`], so decoding shares the receive buffer instead of copying it.
 //!
 //! `prost` writes fields in snake case (`TTL` is `ttl`) and types in its own camel case (`HashKVRequest` is
 //! `HashKvRequest`). This does not affect the encoding.
@@ -15,36 +15,36 @@ pub mod status;
 /// Every file of `proto/` with its imports, as an encoded `FileDescriptorSet`.
 ///
 /// The names in it are exactly etcd's. Server reflection returns these descriptors.
-pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("../generated/descriptors.bin");
 
 /// The client API (`rpc.proto`) and the payload of log entries (`raft_internal.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod etcdserverpb {
-    include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
+    include!("../generated/etcdserverpb.rs");
 }
 
 /// Keys with their history (`kv.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod mvccpb {
-    include!(concat!(env!("OUT_DIR"), "/mvccpb.rs"));
+    include!("../generated/mvccpb.rs");
 }
 
 /// Users, roles and permissions as stored (`auth.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod authpb {
-    include!(concat!(env!("OUT_DIR"), "/authpb.rs"));
+    include!("../generated/authpb.rs");
 }
 
 /// Membership changes that are ordinary log entries (`membership.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod membershippb {
-    include!(concat!(env!("OUT_DIR"), "/membershippb.rs"));
+    include!("../generated/membershippb.rs");
 }
 
 /// Raft's log, state and peer messages (`raft.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod raftpb {
-    include!(concat!(env!("OUT_DIR"), "/raftpb.rs"));
+    include!("../generated/raftpb.rs");
 }
 
 /// Options that record which etcd version introduced an element (`version.proto`).
@@ -65,47 +65,47 @@ pub mod versionpb {
 /// Locks served by the cluster (`lock.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod v3lockpb {
-    include!(concat!(env!("OUT_DIR"), "/v3lockpb.rs"));
+    include!("../generated/v3lockpb.rs");
 }
 
 /// Elections served by the cluster (`election.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod v3electionpb {
-    include!(concat!(env!("OUT_DIR"), "/v3electionpb.rs"));
+    include!("../generated/v3electionpb.rs");
 }
 
 /// Sizes, health and activity. Only Quorate has this service (`inspect.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod quoratepb {
-    include!(concat!(env!("OUT_DIR"), "/quoratepb.rs"));
+    include!("../generated/quoratepb.rs");
 }
 
 /// Leases as stored, and lease requests on the peer port (`lease.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod leasepb {
-    include!(concat!(env!("OUT_DIR"), "/leasepb.rs"));
+    include!("../generated/leasepb.rs");
 }
 
 /// Records of the write-ahead log (`record.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod walpb {
-    include!(concat!(env!("OUT_DIR"), "/walpb.rs"));
+    include!("../generated/walpb.rs");
 }
 
 /// The content of a `.snap` file (`snap.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod snappb {
-    include!(concat!(env!("OUT_DIR"), "/snappb.rs"));
+    include!("../generated/snappb.rs");
 }
 
 /// gRPC's standard health service, package `grpc.health.v1` (`health.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod health {
-    include!(concat!(env!("OUT_DIR"), "/grpc.health.v1.rs"));
+    include!("../generated/grpc.health.v1.rs");
 }
 
 /// gRPC's standard reflection service, package `grpc.reflection.v1` (`reflection.proto`); `v1alpha` has the same messages.
 #[allow(clippy::all, missing_docs)]
 pub mod reflection {
-    include!(concat!(env!("OUT_DIR"), "/grpc.reflection.v1.rs"));
+    include!("../generated/grpc.reflection.v1.rs");
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protox::prost_reflect::{DescriptorPool, Kind};
+use prost_reflect::{DescriptorPool, Kind};
 
 use proto::methods::{METHODS, path};
 

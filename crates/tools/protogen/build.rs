@@ -1,4 +1,4 @@
-//! Turns `proto/*.proto` into Rust and into one descriptor set, both in `OUT_DIR`.
+//! Turns the `.proto` files into Rust and into one descriptor set, both in `OUT_DIR/generated`.
 //!
 //! The compiler is `protox`, so no `protoc` is needed on the machine. It generates
 //! messages only: this script must never generate stubs or services.
@@ -9,16 +9,20 @@ use std::{env, fs};
 
 use protox::Compiler;
 
-const DIRECTORY: &str = "proto";
+const DIRECTORY: &str = "../../core/proto/proto";
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={DIRECTORY}");
-    let out = PathBuf::from(env::var("OUT_DIR")?);
+    let out = PathBuf::from(env::var("OUT_DIR")?).join("generated");
+    if out.exists() {
+        fs::remove_dir_all(&out)?;
+    }
+    fs::create_dir(&out)?;
 
     let mut files = Vec::new();
     for entry in fs::read_dir(DIRECTORY)? {
         let path = entry?.path();
-        if path.extension().is_some_and(|ext| ext == "proto") {
+        if path.extension().is_some_and(|ext| ext == "../../core/proto/proto") {
             files.push(path);
         }
     }
