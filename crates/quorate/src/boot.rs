@@ -61,7 +61,7 @@ pub struct Booted {
     /// The data directory.
     pub disk: OsDisk,
     /// The recovered Core, Log and Store.
-    pub opened: Opened<OsDisk>,
+    pub opened: Opened,
     /// The settings for the edge.
     pub settings: Settings,
     /// Whether the data directory already contained this member.
@@ -104,7 +104,7 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
         writable::check_directories(config, &disk, first_start.is_some())?;
     }
     let opened = member::boot::open(
-        disk.clone(),
+        &disk,
         plan.identity,
         plan.start,
         core_config(config, plan.identity, settings.request_timeout, seed),

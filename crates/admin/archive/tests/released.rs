@@ -59,7 +59,7 @@ async fn every_revision_is_restored_with_its_leases_and_users() {
         assert_eq!(state(&file, Target::Newest).await, expected);
 
         let image = std::fs::read(&file).unwrap();
-        let metadata = store::snapshot::Reader::open(&image[..]).unwrap().metadata().clone();
+        let metadata = store::snapshot::Reader::open(&image).unwrap().metadata().clone();
         assert_eq!(metadata.leases.get(LEASE).map(|it| it.ttl_seconds()), expected.contains("leased").then_some(3600));
         assert_eq!(metadata.auth.users().map(|user| &user.name[..]).collect::<Vec<_>>(), [b"alice"]);
     }

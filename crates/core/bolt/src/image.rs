@@ -3,7 +3,7 @@
 //! It holds one page (with its overflow pages) per tree level in memory. A walk terminates even on a corrupt image:
 //! keys must ascend, the depth is limited to [`DEPTH_MAX`], and it reads no more pages than the image has.
 
-use std::io;
+use std::{fmt, io};
 
 use bytes::Bytes;
 
@@ -49,6 +49,16 @@ impl ReadAt for [u8] {
     }
 }
 
+impl ReadAt for Vec<u8> {
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.as_slice().read_at(offset, buffer)
+    }
+
+    fn len(&self) -> u64 {
+        Vec::len(self) as u64
+    }
+}
+
 impl<S: ReadAt + ?Sized> ReadAt for &S {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         (**self).read_at(offset, buffer)
@@ -60,16 +70,22 @@ impl<S: ReadAt + ?Sized> ReadAt for &S {
 }
 
 /// A bbolt database as of its last transaction.
-#[derive(Debug)]
-pub struct Image<S> {
-    source: S,
+#[derive(Clone, Copy)]
+pub struct Image<'a> {
+    source: &'a dyn ReadAt,
     meta: Meta,
+}
+
+impl fmt::Debug for Image<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Image").field("meta", &self.meta).finish_non_exhaustive()
+    }
 }
 
 /// A bucket of an image.
 #[derive(Debug)]
-pub struct Bucket<'a, S> {
-    image: &'a Image<S>,
+pub struct Bucket<'a> {
+    image: Image<'a>,
     root: Root,
     sequence: u64,
 }
@@ -82,21 +98,21 @@ enum Root {
 
 /// Walks the pairs of a bucket in key order. Ends after an error.
 #[derive(Debug)]
-pub struct Entries<'a, S> {
-    walk: Walk<'a, S>,
+pub struct Entries<'a> {
+    walk: Walk<'a>,
 }
 
-impl<S: ReadAt> Image<S> {
+impl<'a> Image<'a> {
     /// Opens the image, using the valid meta page with the highest transaction id.
-    pub fn open(source: S) -> Result<Image<S>, Error> {
-        let first = read_meta(&source, 0);
+    pub fn open(source: &'a dyn ReadAt) -> Result<Image<'a>, Error> {
+        let first = read_meta(source, 0);
         // Without the first meta page the page size is unknown. Try every size, as bbolt does.
         let second = match &first {
-            Ok(meta) => read_meta(&source, meta.page_bytes as u64),
+            Ok(meta) => read_meta(source, meta.page_bytes as u64),
             Err(_) => (0..15)
                 .map(|shift| PAGE_BYTES_RANGE.start() << shift)
                 .find_map(|size| {
-                    let meta = read_meta(&source, size as u64).ok()?;
+                    let meta = read_meta(source, size as u64).ok()?;
                     (meta.page_bytes == size).then_some(meta)
                 })
                 .ok_or_else(|| "no second meta page".into()),
@@ -131,7 +147,7 @@ impl<S: ReadAt> Image<S> {
 
     /// The names of all buckets, in order.
     pub fn bucket_names(&self) -> Result<Vec<Bytes>, Error> {
-        let mut walk = Walk::new(self, Root::Page(self.meta.root));
+        let mut walk = Walk::new(*self, Root::Page(self.meta.root));
         let mut names = Vec::new();
         while let Some((element, page)) = walk.next()? {
             check_is_bucket(&element, page)?;
@@ -141,8 +157,8 @@ impl<S: ReadAt> Image<S> {
     }
 
     /// The bucket with this name, if there is one.
-    pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'_, S>>, Error> {
-        let mut walk = Walk::new(self, Root::Page(self.meta.root));
+    pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'a>>, Error> {
+        let mut walk = Walk::new(*self, Root::Page(self.meta.root));
         let Some((element, page)) = walk.seek(name)? else {
             return Ok(None);
         };
@@ -159,7 +175,7 @@ impl<S: ReadAt> Image<S> {
             }
             root => Root::Page(root),
         };
-        Ok(Some(Bucket { image: self, root, sequence }))
+        Ok(Some(Bucket { image: *self, root, sequence }))
     }
 
     /// Reads a page with its overflow.
@@ -186,14 +202,14 @@ impl<S: ReadAt> Image<S> {
     }
 }
 
-impl<'a, S: ReadAt> Bucket<'a, S> {
+impl<'a> Bucket<'a> {
     /// The bucket's sequence number.
     pub fn sequence(&self) -> u64 {
         self.sequence
     }
 
     /// All pairs in key order. Keys and values share the memory of their page, so copy them to keep them for long.
-    pub fn entries(&self) -> Entries<'a, S> {
+    pub fn entries(&self) -> Entries<'a> {
         Entries { walk: Walk::new(self.image, self.root.clone()) }
     }
 
@@ -205,7 +221,7 @@ impl<'a, S: ReadAt> Bucket<'a, S> {
     }
 }
 
-impl<S: ReadAt> Iterator for Entries<'_, S> {
+impl Iterator for Entries<'_> {
     type Item = Result<(Bytes, Bytes), Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -222,8 +238,8 @@ impl<S: ReadAt> Iterator for Entries<'_, S> {
 
 /// A cursor in a tree.
 #[derive(Debug)]
-struct Walk<'a, S> {
-    image: &'a Image<S>,
+struct Walk<'a> {
+    image: Image<'a>,
     /// The starting point. `None` once the walk has started.
     root: Option<Root>,
     /// From the root down: each page and the index of its next element.
@@ -232,8 +248,8 @@ struct Walk<'a, S> {
     last_key: Option<Bytes>,
 }
 
-impl<'a, S: ReadAt> Walk<'a, S> {
-    fn new(image: &'a Image<S>, root: Root) -> Walk<'a, S> {
+impl<'a> Walk<'a> {
+    fn new(image: Image<'a>, root: Root) -> Walk<'a> {
         Walk { image, root: Some(root), path: Vec::new(), pages_left: image.meta.high_water, last_key: None }
     }
 
@@ -351,7 +367,7 @@ fn key_value((element, page): (LeafElement, u64)) -> Result<(Bytes, Bytes), Erro
 }
 
 /// The meta page at `offset`, or the reason why it is invalid.
-fn read_meta(source: &impl ReadAt, offset: u64) -> Result<Meta, String> {
+fn read_meta(source: &dyn ReadAt, offset: u64) -> Result<Meta, String> {
     let mut bytes = [0; META_BYTES];
     source
         .read_at(offset + PAGE_HEADER_BYTES as u64, &mut bytes)

@@ -3,6 +3,7 @@
 use locks::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::Arc;
 
 use crate::{DiskFile, is_unreadable};
 
@@ -12,15 +13,15 @@ const BLOCK_BYTES: u64 = 4096;
 /// A read-only file whose [unreadable](is_unreadable) blocks are replaced with a pattern. The pattern has no zeros, so
 /// it is never taken for a torn tail or for unused space.
 #[derive(Debug)]
-pub struct LenientFile<F> {
-    file: F,
+pub struct LenientFile {
+    file: Arc<dyn DiskFile>,
     /// The numbers of those blocks. They are not read again, because each attempt can take seconds.
     bad: Mutex<BTreeSet<u64>>,
 }
 
-impl<F: DiskFile> LenientFile<F> {
+impl LenientFile {
     /// Wraps an open file.
-    pub fn new(file: F) -> LenientFile<F> {
+    pub fn new(file: Arc<dyn DiskFile>) -> LenientFile {
         LenientFile { file, bad: Mutex::default() }
     }
 
@@ -46,7 +47,7 @@ impl<F: DiskFile> LenientFile<F> {
     }
 }
 
-impl<F: DiskFile> DiskFile for LenientFile<F> {
+impl DiskFile for LenientFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         if let Some(count) = self.try_read(offset, buffer)? {
             return Ok(count);

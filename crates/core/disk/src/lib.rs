@@ -4,6 +4,8 @@
 //! and injects seeded faults: lost and torn unsynced writes, and corruption. [`Overlay`] reads files without changing
 //! them. The [`segment`] format of both logs is built on this trait; `docs/format.md` specifies it.
 //!
+//! Callers use `dyn Disk`, so that their code is compiled once for all disks.
+//!
 //! This crate must never start a thread, read a clock, use the system's random source, or interpret frames.
 
 mod error_path;
@@ -16,16 +18,17 @@ mod sim;
 pub use error_path::{PathAndReason, path_and_reason};
 pub use lenient::LenientFile;
 pub use os::{
-    BackgroundGuard, BackgroundJob, BackgroundWork, Change, DirectoryLock, OsDisk, OsFile, if_cached, is_same_directory,
+    BackgroundGuard, BackgroundJob, BackgroundWork, Change, DirectoryLock, OsDisk, if_cached, is_same_directory,
 };
-pub use overlay::{Overlay, OverlayFile};
+pub use overlay::Overlay;
 pub use segment::{
     Ending, Frame, Gap, LogKind, Lost, Scanned, SegmentError, SegmentHeader, SegmentPosition, SegmentReader,
     SegmentScanner, SegmentWriter, Tail,
 };
-pub use sim::{SimDisk, SimFaults, SimFile, SimStats};
+pub use sim::{SimDisk, SimFaults, SimStats};
 
-use std::io;
+use std::sync::Arc;
+use std::{fmt, io};
 
 /// Whether the disk is full or the user's quota is exceeded. Such an operation may be retried when space is free. No
 /// other code classifies these errors.
@@ -60,12 +63,12 @@ pub enum OpenMode {
 ///
 /// Any operation that needs space can fail with a full disk ([`is_full`]), including file creation. A failed sync is
 /// never reported that way, because it must not be retried.
-pub trait Disk: Clone + Send + Sync + 'static {
-    /// An open file of this disk.
-    type File: DiskFile;
+pub trait Disk: fmt::Debug + Send + Sync + 'static {
+    /// Another handle of the same disk, for a value that outlives the call.
+    fn shared(&self) -> Arc<dyn Disk>;
 
     /// Opens the file at `path`. A missing file is `NotFound` (a missing directory too).
-    fn open(&self, path: &str, mode: OpenMode) -> io::Result<Self::File>;
+    fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
 
     /// Renames a file or a symbolic link (not a directory), replacing any file at `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
@@ -114,8 +117,8 @@ fn read_to_zeroed(file: &(impl DiskFile + ?Sized), offset: u64, len: usize, out:
     Ok(count)
 }
 
-/// An open file. One owner writes; anyone may read at the same time (share it in an `Arc`).
-pub trait DiskFile: Send + Sync + 'static {
+/// An open file. One owner writes; anyone may read at the same time.
+pub trait DiskFile: fmt::Debug + Send + Sync + 'static {
     /// Reads from `offset` and returns the number of bytes read. A read is short only at the end of the file.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
 

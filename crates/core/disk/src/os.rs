@@ -52,7 +52,7 @@ pub struct OsDisk {
 
 /// An open file of an [`OsDisk`].
 #[derive(Debug)]
-pub struct OsFile {
+struct OsFile {
     open: Arc<Sampled>,
     root: Arc<PathBuf>,
     /// Relative to the root.
@@ -204,6 +204,28 @@ impl OsDisk {
     fn with_path(&self, path: &str) -> impl Fn(io::Error) -> io::Error {
         move |error| named(Some(&self.root), path, error)
     }
+
+    fn file(&self, path: &str, mode: OpenMode) -> io::Result<OsFile> {
+        let at = self.locate(path, Root::Refused)?;
+        let writes = mode != OpenMode::Read;
+        if writes {
+            self.frozen.check().map_err(self.with_path(path))?;
+        }
+        let stable_names = if writes { None } else { self.names.try_write() };
+        let file = self.background.open(|| open_file(&at, mode)).map_err(self.with_path(path))?;
+        let open = Arc::new(Sampled::new(file));
+        if writes || stable_names.is_some() {
+            self.files.opened(path, &open, writes);
+        }
+        Ok(OsFile {
+            open,
+            root: self.root.clone(),
+            path: path.to_owned(),
+            syncs: self.syncs.then(Arc::default),
+            frozen: self.frozen.clone(),
+            background: self.background.clone(),
+        })
+    }
 }
 
 /// Opens a file. A file that is opened for writing never shares its contents with another directory.
@@ -256,28 +278,12 @@ fn copy_sparse(from: &File, to: &File) -> io::Result<()> {
 }
 
 impl Disk for OsDisk {
-    type File = OsFile;
+    fn shared(&self) -> Arc<dyn Disk> {
+        Arc::new(self.clone())
+    }
 
-    fn open(&self, path: &str, mode: OpenMode) -> io::Result<OsFile> {
-        let at = self.locate(path, Root::Refused)?;
-        let writes = mode != OpenMode::Read;
-        if writes {
-            self.frozen.check().map_err(self.with_path(path))?;
-        }
-        let stable_names = if writes { None } else { self.names.try_write() };
-        let file = self.background.open(|| open_file(&at, mode)).map_err(self.with_path(path))?;
-        let open = Arc::new(Sampled::new(file));
-        if writes || stable_names.is_some() {
-            self.files.opened(path, &open, writes);
-        }
-        Ok(OsFile {
-            open,
-            root: self.root.clone(),
-            path: path.to_owned(),
-            syncs: self.syncs.then(Arc::default),
-            frozen: self.frozen.clone(),
-            background: self.background.clone(),
-        })
+    fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(self.file(path, mode)?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

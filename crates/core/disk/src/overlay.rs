@@ -9,39 +9,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use crate::{Disk, DiskFile, OpenMode, OsDisk, parent};
+use crate::{Disk, DiskFile, OpenMode, parent};
 
 /// A disk that keeps all changes in memory.
-pub struct Overlay<D: Disk = OsDisk> {
-    disk: D,
-    files: Arc<Mutex<Files<D::File>>>,
+#[derive(Debug, Clone)]
+pub struct Overlay {
+    disk: Arc<dyn Disk>,
+    files: Arc<Mutex<Files>>,
     /// The directories that exist only in memory.
     dirs: Arc<Mutex<BTreeSet<String>>>,
 }
 
 /// By path. `None`: the file or directory was removed.
-type Files<F> = BTreeMap<String, Option<OverlayFile<F>>>;
-
-impl<D: Disk> Clone for Overlay<D> {
-    fn clone(&self) -> Self {
-        Overlay { disk: self.disk.clone(), files: self.files.clone(), dirs: self.dirs.clone() }
-    }
-}
+type Files = BTreeMap<String, Option<OverlayFile>>;
 
 /// An open file of an [`Overlay`].
-#[derive(Debug)]
-pub struct OverlayFile<F>(Arc<Shared<F>>);
-
-impl<F> Clone for OverlayFile<F> {
-    fn clone(&self) -> Self {
-        OverlayFile(self.0.clone())
-    }
-}
+#[derive(Debug, Clone)]
+struct OverlayFile(Arc<Shared>);
 
 #[derive(Debug)]
-struct Shared<F> {
+struct Shared {
     /// `None` if the file exists only in memory.
-    file: Option<F>,
+    file: Option<Arc<dyn DiskFile>>,
     changes: Mutex<Changes>,
 }
 
@@ -54,13 +43,28 @@ struct Changes {
     writes: Vec<(u64, Vec<u8>)>,
 }
 
-impl<D: Disk> Overlay<D> {
+impl Overlay {
     /// The files of this disk as they are now.
-    pub fn new(disk: D) -> Overlay<D> {
-        Overlay { disk, files: Arc::default(), dirs: Arc::default() }
+    pub fn new(disk: &dyn Disk) -> Overlay {
+        Overlay { disk: disk.shared(), files: Arc::default(), dirs: Arc::default() }
     }
 
-    fn files(&self) -> MutexGuard<'_, Files<D::File>> {
+    fn file(&self, path: &str, mode: OpenMode) -> io::Result<OverlayFile> {
+        let known = self.files().get(path).cloned();
+        let file = match (mode, known) {
+            (OpenMode::Create, _) if self.exists(path)? => return Err(io::ErrorKind::AlreadyExists.into()),
+            (OpenMode::Create, _) => None,
+            (_, Some(known)) => return known.ok_or_else(|| io::ErrorKind::NotFound.into()),
+            (_, None) => Some(self.disk.open(path, OpenMode::Read)?),
+        };
+        let len = file.as_deref().map_or(Ok(0), DiskFile::len)?;
+        let changes = Mutex::new(Changes { kept: len, len, writes: Vec::new() });
+        let file = OverlayFile(Arc::new(Shared { file, changes }));
+        self.files().insert(path.to_owned(), Some(file.clone()));
+        Ok(file)
+    }
+
+    fn files(&self) -> MutexGuard<'_, Files> {
         self.files.lock()
     }
 
@@ -69,26 +73,17 @@ impl<D: Disk> Overlay<D> {
     }
 }
 
-impl<D: Disk> Disk for Overlay<D> {
-    type File = OverlayFile<D::File>;
+impl Disk for Overlay {
+    fn shared(&self) -> Arc<dyn Disk> {
+        Arc::new(self.clone())
+    }
 
-    fn open(&self, path: &str, mode: OpenMode) -> io::Result<Self::File> {
-        let known = self.files().get(path).cloned();
-        let file = match (mode, known) {
-            (OpenMode::Create, _) if self.exists(path)? => return Err(io::ErrorKind::AlreadyExists.into()),
-            (OpenMode::Create, _) => None,
-            (_, Some(known)) => return known.ok_or_else(|| io::ErrorKind::NotFound.into()),
-            (_, None) => Some(self.disk.open(path, OpenMode::Read)?),
-        };
-        let len = file.as_ref().map_or(Ok(0), DiskFile::len)?;
-        let changes = Mutex::new(Changes { kept: len, len, writes: Vec::new() });
-        let file = OverlayFile(Arc::new(Shared { file, changes }));
-        self.files().insert(path.to_owned(), Some(file.clone()));
-        Ok(file)
+    fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(self.file(path, mode)?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let file = self.open(from, OpenMode::Read)?;
+        let file = self.file(from, OpenMode::Read)?;
         self.files().extend([(from.to_owned(), None), (to.to_owned(), Some(file))]);
         Ok(())
     }
@@ -148,7 +143,7 @@ impl<D: Disk> Disk for Overlay<D> {
     }
 }
 
-impl<F: DiskFile> OverlayFile<F> {
+impl OverlayFile {
     fn changes(&self) -> MutexGuard<'_, Changes> {
         self.0.changes.lock()
     }
@@ -169,7 +164,7 @@ impl<F: DiskFile> OverlayFile<F> {
     }
 }
 
-impl<F: DiskFile> DiskFile for OverlayFile<F> {
+impl DiskFile for OverlayFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.read(&self.changes(), offset, buffer)
     }
@@ -208,15 +203,16 @@ impl<F: DiskFile> DiskFile for OverlayFile<F> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::OsDisk;
 
     #[test]
     fn changes_are_visible_and_the_files_stay_unchanged() {
         let scratch = tempfile::tempdir().unwrap();
         std::fs::write(scratch.path().join("a"), b"0123456789").unwrap();
         std::fs::write(scratch.path().join("b"), b"").unwrap();
-        let disk = Overlay::new(OsDisk::new(&scratch).unwrap());
-        let (reader, writer) = (disk.open("a", OpenMode::Read).unwrap(), disk.open("a", OpenMode::ReadWrite).unwrap());
-        let text = |file: &OverlayFile<crate::OsFile>| {
+        let disk = Overlay::new(&OsDisk::new(&scratch).unwrap());
+        let (reader, writer) = (disk.file("a", OpenMode::Read).unwrap(), disk.file("a", OpenMode::ReadWrite).unwrap());
+        let text = |file: &OverlayFile| {
             let mut buffer = [b'-'; 20];
             let count = file.read_at(1, &mut buffer).unwrap();
             String::from_utf8(buffer[..count].to_vec()).unwrap()
@@ -234,7 +230,7 @@ mod tests {
         disk.open("c", OpenMode::Create).unwrap().write_at(0, &[b"new"]).unwrap();
         disk.rename("c", "d").unwrap();
         assert_eq!(disk.list("").unwrap(), ["a", "d"]);
-        assert_eq!(text(&disk.open("d", OpenMode::Read).unwrap()), "ew");
+        assert_eq!(text(&disk.file("d", OpenMode::Read).unwrap()), "ew");
         assert_eq!(std::fs::read_dir(&scratch).unwrap().count(), 2);
         assert_eq!(std::fs::read(scratch.path().join("a")).unwrap(), b"0123456789");
         assert!(scratch.path().join("b").exists());

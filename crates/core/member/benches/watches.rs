@@ -28,7 +28,7 @@ fn watch(number: usize) -> pb::WatchCreateRequest {
 fn run(watches: usize) {
     let settings = store::Settings { member_id: MemberId(1), cluster_id: 2, ..Default::default() };
     let disk = SimDisk::new(1, SimFaults::default());
-    let mut store = Store::create(disk, "store", settings).expect("the store is created");
+    let mut store = Store::create(&disk, "store", settings).expect("the store is created");
     let mut hub = Hub::new(Settings::new(1 << 40, 1 << 20), store.view());
     hub.open(1);
     let mut out = Vec::new();

@@ -48,13 +48,13 @@ pub enum Start {
 }
 
 /// A member ready to run.
-pub struct Opened<D: Disk> {
+pub struct Opened {
     /// The consensus state.
     pub core: Core,
     /// The write-ahead log.
-    pub log: Log<D>,
+    pub log: Log,
     /// The replicated state.
-    pub store: Store<D>,
+    pub store: Store,
     /// The member and cluster that the data belongs to.
     pub identity: Identity,
     /// What the write-ahead log shows about the member's history.
@@ -78,7 +78,7 @@ pub struct Opened<D: Disk> {
 ///
 /// # Errors
 /// If the log cannot be read.
-pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
+pub fn identity(disk: &dyn Disk) -> Result<Option<Identity>, Fault> {
     if files::exists(disk, dirs::SETTING_ASIDE)? { Ok(None) } else { Log::identity_in(disk, dirs::LOG) }
 }
 
@@ -87,8 +87,8 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
 ///
 /// # Errors
 /// If a log is missing or cannot be read.
-pub fn roster<D: Disk>(disk: D, settings: store::Settings) -> Result<store::roster::Roster, Fault> {
-    let (_, Recovered { mut entries, hard_state, .. }) = Log::open(disk.clone(), dirs::LOG, 0)?;
+pub fn roster(disk: &dyn Disk, settings: store::Settings) -> Result<store::roster::Roster, Fault> {
+    let (_, Recovered { mut entries, hard_state, .. }) = Log::open(disk, dirs::LOG, 0)?;
     let mut store = Store::open(disk, dirs::STORE, settings)?;
     force_new::foresee(&mut store, &entries);
     entries.retain(|entry| entry.index <= hard_state.commit);
@@ -99,7 +99,7 @@ pub fn roster<D: Disk>(disk: D, settings: store::Settings) -> Result<store::rost
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn record_forced<D: Disk>(disk: &D, is_forced: bool) -> Result<(), Fault> {
+pub fn record_forced(disk: &dyn Disk, is_forced: bool) -> Result<(), Fault> {
     files::mark(disk, dirs::FORCED, is_forced)
 }
 
@@ -107,7 +107,7 @@ pub fn record_forced<D: Disk>(disk: &D, is_forced: bool) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn use_restore<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn use_restore(disk: &dyn Disk) -> Result<(), Fault> {
     files::mark(disk, dirs::RESTORED, false)
 }
 
@@ -116,13 +116,13 @@ pub fn use_restore<D: Disk>(disk: &D) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails, a log is corrupt, the two logs are inconsistent, or the member was rolled back.
-pub fn open<D: Disk>(
-    disk: D,
+pub fn open(
+    disk: &dyn Disk,
     identity: Identity,
     start: Start,
     core: core::Config,
     store: store::Settings,
-) -> Result<Opened<D>, Fault> {
+) -> Result<Opened, Fault> {
     open_sized(disk, identity, start, core, store, limits::LOG_SEGMENT_BYTES)
 }
 
@@ -130,30 +130,30 @@ pub fn open<D: Disk>(
 ///
 /// # Errors
 /// As [`open`].
-pub fn open_sized<D: Disk>(
-    disk: D,
+pub fn open_sized(
+    disk: &dyn Disk,
     identity: Identity,
     start: Start,
     core: core::Config,
     store: store::Settings,
     log_segment_bytes: u64,
-) -> Result<Opened<D>, Fault> {
-    if files::exists(&disk, dirs::SETTING_ASIDE)? {
-        repair::set_aside(&disk)?;
+) -> Result<Opened, Fault> {
+    if files::exists(disk, dirs::SETTING_ASIDE)? {
+        repair::set_aside(disk)?;
     }
-    repair::check_complete(&disk)?;
-    repair::aside::sync_markers(&disk)?;
-    let lost_logs = progress::check_logs_exist(&disk, identity, matches!(start, Start::Join))?;
-    if !Log::exists(&disk, dirs::LOG)? {
-        if !Store::exists(&disk, dirs::STORE)? {
-            tail::forget(&disk)?;
-            history::saved::forget(&disk)?;
+    repair::check_complete(disk)?;
+    repair::aside::sync_markers(disk)?;
+    let lost_logs = progress::check_logs_exist(disk, identity, matches!(start, Start::Join))?;
+    if !Log::exists(disk, dirs::LOG)? {
+        if !Store::exists(disk, dirs::STORE)? {
+            tail::forget(disk)?;
+            history::saved::forget(disk)?;
         }
         // Create the store first, because a log without a store is rejected below.
-        create_store(&disk, &store)?;
-        rollback::clear(&disk)?;
-        Log::create(disk.clone(), dirs::LOG, identity, log_segment_bytes)?;
-    } else if !Store::exists(&disk, dirs::STORE)? {
+        create_store(disk, &store)?;
+        rollback::clear(disk)?;
+        Log::create(disk, dirs::LOG, identity, log_segment_bytes)?;
+    } else if !Store::exists(disk, dirs::STORE)? {
         let what = format!(
             "there is a write-ahead log in {}, but no revision log in {}: put it back if it was moved",
             dirs::LOG,
@@ -161,27 +161,26 @@ pub fn open_sized<D: Disk>(
         );
         return Err(Fault::incomplete(dirs::STORE, what));
     }
-    let unopened = Log::read(&disk, dirs::LOG)?;
+    let unopened = Log::read(disk, dirs::LOG)?;
     let is_forced = matches!(start, Start::ForceNewCluster);
     if !is_forced {
-        rollback::check(&disk, &unopened.recovered)?;
-        repair::check_stop(&disk, &unopened.recovered)?;
-        tail::check(&disk, &unopened.recovered, tail::OnlyVoter::IfRecorded)?;
+        rollback::check(disk, &unopened.recovered)?;
+        repair::check_stop(disk, &unopened.recovered)?;
+        tail::check(disk, &unopened.recovered, tail::OnlyVoter::IfRecorded)?;
     }
-    let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
-    check(&disk, &store, &unopened.recovered)?;
-    store.continue_lineage(
-        history::saved::read_for(&disk, store.view().lineage(), &unopened.recovered.entries).as_ref(),
-    );
-    let lost_store_end = lost_store_end(&disk, &store, &unopened)?;
+    let mut store = Store::open(disk, dirs::STORE, store)?;
+    check(disk, &store, &unopened.recovered)?;
+    store
+        .continue_lineage(history::saved::read_for(disk, store.view().lineage(), &unopened.recovered.entries).as_ref());
+    let lost_store_end = lost_store_end(disk, &store, &unopened)?;
     let roster = force_new::store_roster_after(&store, &unopened.recovered.entries);
     let is_only_voter = progress::is_only_voter(&roster, unopened.recovered.identity.member_id);
-    let tail = tail::Tail::examine(&disk, &unopened, is_only_voter, is_forced)?;
-    tail.before_resume(&disk)?;
+    let tail = tail::Tail::examine(disk, &unopened, is_only_voter, is_forced)?;
+    tail.before_resume(disk)?;
     // A refused start must keep a torn tail. It shows a salvage that the end of the log may be lost.
-    let (mut log, mut recovered) = Log::resume(disk.clone(), dirs::LOG, unopened, log_segment_bytes)?;
-    progress::raise_commit(&disk, &mut recovered)?;
-    let doubt = tail.after_resume(&disk, &log)?;
+    let (mut log, mut recovered) = Log::resume(disk, dirs::LOG, unopened, log_segment_bytes)?;
+    progress::raise_commit(disk, &mut recovered)?;
+    let doubt = tail.after_resume(disk, &log)?;
     let is_cut = is_only_voter && tail.is_cut(&log)?;
     let mut possible_loss = is_cut.then(|| format!("{} was cut after index {}", dirs::LOG, recovered.end().0));
     if is_blank(&recovered)
@@ -190,32 +189,32 @@ pub fn open_sized<D: Disk>(
         bootstrap(&mut log, &mut recovered, changes)?;
     }
     if recovered.base.0 > store.applied().0 {
-        possible_loss = keep_before_snapshot(&disk, &store.view(), recovered.base.0)?.loss().or(possible_loss);
+        possible_loss = keep_before_snapshot(disk, &store.view(), recovered.base.0)?.loss().or(possible_loss);
     }
-    install_pending(&disk, &mut store, &recovered)?;
+    install_pending(disk, &mut store, &recovered)?;
     force_new::foresee(&mut store, &recovered.entries);
     if is_forced {
-        repair::aside::keep_all(&disk)?;
+        repair::aside::keep_all(disk)?;
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
-        history::unconfirmed::confirm(&disk)?;
+        history::unconfirmed::confirm(disk)?;
     }
-    rollback::clear(&disk)?;
-    [dirs::STOPPED, dirs::REJOINING].iter().try_for_each(|record| files::remove(&disk, record))?;
+    rollback::clear(disk)?;
+    [dirs::STOPPED, dirs::REJOINING].iter().try_for_each(|record| files::remove(disk, record))?;
     // Any remaining snapshot files are incomplete or were never accepted.
-    sweep_snapshots(&disk, Index::MAX)?;
+    sweep_snapshots(disk, Index::MAX)?;
     let mut core = Core::new(core, restored(&store, &recovered));
     if let Some(committed) = doubt {
         core.doubt_tail(committed);
     }
     let has_request = history::has_request(&recovered.entries);
     let is_restore = history::begins_with_restore(recovered.base.0, recovered.end().1);
-    let is_confirmed = !files::exists(&disk, dirs::FIRST_START)? && !files::exists(&disk, dirs::UNCONFIRMED)?;
+    let is_confirmed = !files::exists(disk, dirs::FIRST_START)? && !files::exists(disk, dirs::UNCONFIRMED)?;
     let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
     let unconfirmed = &entries[entries.partition_point(|entry| entry.index <= commit)..];
-    let has_unconfirmed_restriction = removal::is_possible(&disk, identity.member_id, unconfirmed)?
+    let has_unconfirmed_restriction = removal::is_possible(disk, identity.member_id, unconfirmed)?
         || unconfirmed.iter().any(|entry| entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data));
     let committed = history::committed(store.view().lineage(), &entries, commit);
-    repair::aside::prune(&disk, &committed);
+    repair::aside::prune(disk, &committed);
     let lost_log_end = lost_logs.or(tail.loss);
     Ok(Opened {
         core,
@@ -232,7 +231,7 @@ pub fn open_sized<D: Disk>(
 }
 
 /// An orderly stop syncs the store, so a store that is torn or behind after one has lost durable data.
-fn lost_store_end<D: Disk>(disk: &D, store: &Store<D>, log: &Unopened) -> Result<Option<String>, Fault> {
+fn lost_store_end(disk: &dyn Disk, store: &Store, log: &Unopened) -> Result<Option<String>, Fault> {
     let (applied, _) = store.applied();
     let is_lost = match repair::stop::of(disk, &log.recovered)? {
         // A forced start accepts a log that ends before the stop. That is a loss, and no repair.
@@ -246,7 +245,7 @@ fn lost_store_end<D: Disk>(disk: &D, store: &Store<D>, log: &Unopened) -> Result
 ///
 /// # Errors
 /// If the file is missing or not a snapshot, or a disk operation fails.
-pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> Result<(), Fault> {
+pub fn install(disk: &dyn Disk, store: &mut Store, meta: &SnapshotMeta) -> Result<(), Fault> {
     let image = open_snapshot(disk, meta.index)?;
     let sidecar = read_sidecar(disk, meta.index)?;
     let has_marks = store::snapshot::lineage(&sidecar).is_some_and(|sent| sent.has_marks());
@@ -257,13 +256,13 @@ pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> 
 }
 
 /// Creates an empty store for a member without a log. Fails if the store has data, which a fresh start would wipe.
-fn create_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fault> {
+fn create_store(disk: &dyn Disk, settings: &store::Settings) -> Result<(), Fault> {
     if !Store::exists(disk, dirs::STORE)? {
-        Store::create(disk.clone(), dirs::STORE, settings.clone())?;
+        Store::create(disk, dirs::STORE, settings.clone())?;
         return Ok(());
     }
     // An empty store means that the process exited between creating the store and the log.
-    match Store::open(disk.clone(), dirs::STORE, settings.clone())?.applied() {
+    match Store::open(disk, dirs::STORE, settings.clone())?.applied() {
         (Index(0), _) => Ok(()),
         (applied, _) => Err(Fault::incomplete(
             dirs::LOG,
@@ -286,7 +285,7 @@ fn is_blank(recovered: &Recovered) -> bool {
 
 /// Writes the first entries of a new cluster. They are committed in term 1 without an election, because all initial
 /// members write the same ones.
-fn bootstrap<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<Bytes>) -> Result<(), Fault> {
+fn bootstrap(log: &mut Log, recovered: &mut Recovered, changes: Vec<Bytes>) -> Result<(), Fault> {
     let entries: Vec<Entry> = changes
         .into_iter()
         .zip(1..)
@@ -308,12 +307,12 @@ fn bootstrap<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<
 }
 
 /// Installs a snapshot that the log recorded but Store did not install before a crash.
-pub(crate) fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovered) -> Result<(), Fault> {
+pub(crate) fn install_pending(disk: &dyn Disk, store: &mut Store, recovered: &Recovered) -> Result<(), Fault> {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
     if index > applied {
         // The log records only the position. The configuration is in the image.
-        let conf_state = store::snapshot::conf_state(open_snapshot(disk, index)?, &read_sidecar(disk, index)?)?;
+        let conf_state = store::snapshot::conf_state(&open_snapshot(disk, index)?, &read_sidecar(disk, index)?)?;
         let conf_state = raft_conf_state(&conf_state);
         if conf_state.voters.is_empty() {
             let path = snapshot_path(index);
@@ -327,7 +326,7 @@ pub(crate) fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered
 }
 
 /// Checks that the write-ahead log continues the store, or a snapshot that is pending. Changes nothing.
-pub(crate) fn check<D: Disk>(disk: &impl Disk, store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> {
+pub(crate) fn check(disk: &dyn Disk, store: &Store, recovered: &Recovered) -> Result<(), Fault> {
     let ((base, _), (last, _)) = (recovered.base, recovered.end());
     if store.applied().0 < base {
         open_snapshot(disk, base)?;
@@ -369,7 +368,7 @@ pub(crate) fn check<D: Disk>(disk: &impl Disk, store: &Store<D>, recovered: &Rec
     Ok(())
 }
 
-fn restored<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Restored {
+fn restored(store: &Store, recovered: &Recovered) -> Restored {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
     assert_eq!(store.durable(), applied, "Core lets the log release the entries that were applied before its start");

@@ -55,7 +55,7 @@ impl ChainDriver {
     }
 
     /// Compares the chain of `view` with the `reports` of the peers. Does nothing if no peer has responded.
-    pub fn compare<D: Disk>(&mut self, view: &View<D>, leader: MemberId, mut reports: BTreeMap<MemberId, Report>) {
+    pub fn compare(&mut self, view: &View, leader: MemberId, mut reports: BTreeMap<MemberId, Report>) {
         if !reports.is_empty() {
             let (mine, mut members) = (view.chain(), view.roster().members());
             let has_all_names = members.len() > 0 && members.all(|member| !member.client_urls.is_empty());
@@ -107,12 +107,12 @@ mod tests {
     use store::chain::Link;
     use store::{Entry, EntryKind, Settings, Store};
 
-    fn store() -> Store<SimDisk> {
-        Store::create(SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap()
+    fn store() -> Store {
+        Store::create(&SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap()
     }
 
     /// Compares the `hashes` of members 1, 2, … at index 9, in a cluster of three that member 1 leads.
-    fn effects(driver: &mut ChainDriver, store: &Store<SimDisk>, hashes: &[u64]) -> Vec<Effect> {
+    fn effects(driver: &mut ChainDriver, store: &Store, hashes: &[u64]) -> Vec<Effect> {
         let report = |&keys| Report { base: 0, links: vec![(Index(9), Link { keys, rest: 1 })] };
         driver.decide(MemberId(1), 3, &(1..).map(MemberId).zip(hashes.iter().map(report)).collect());
         std::iter::from_fn(|| driver.next_effect(store.view().alarms())).collect()

@@ -4,25 +4,26 @@ use crate::Fault;
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OpenMode};
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 
 /// For `map_err`.
 pub fn at(path: &str) -> impl Fn(io::Error) -> Fault {
     move |source| Fault::File { path: path.to_owned(), source }
 }
 
-pub fn exists<D: Disk>(disk: &D, path: &str) -> Result<bool, Fault> {
+pub fn exists(disk: &dyn Disk, path: &str) -> Result<bool, Fault> {
     disk.exists(path).map_err(at(path))
 }
 
 /// The names in a directory, without stray ones. `None` if `dir` is missing or a file.
-pub fn list<D: Disk>(disk: &D, dir: &str) -> Result<Option<Vec<String>>, Fault> {
+pub fn list(disk: &dyn Disk, dir: &str) -> Result<Option<Vec<String>>, Fault> {
     match disk.list(dir) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
         listed => Ok(Some(listed.map_err(at(dir))?.into_iter().filter(|name| !is_stray(name)).collect())),
     }
 }
 
-pub fn read<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
+pub fn read(disk: &dyn Disk, path: &str) -> Result<Bytes, Fault> {
     let file = disk.open(path, OpenMode::Read).map_err(at(path))?;
     let mut bytes = vec![0; file.len().map_err(at(path))? as usize];
     let read = file.read_at(0, &mut bytes).map_err(at(path))?;
@@ -31,19 +32,19 @@ pub fn read<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
 }
 
 /// Creates an empty file and its directory. Replaces an existing file.
-pub fn create<D: Disk>(disk: &D, path: &str) -> Result<D::File, Fault> {
+pub fn create(disk: &dyn Disk, path: &str) -> Result<Arc<dyn DiskFile>, Fault> {
     let cleared = disk.create_dir(disk::parent(path)).and_then(|()| disk.remove_if_exists(path));
     cleared.and_then(|()| disk.open(path, OpenMode::Create)).map_err(at(path))
 }
 
-pub fn write<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> Result<(), Fault> {
+pub fn write(disk: &dyn Disk, path: &str, bytes: &[u8]) -> Result<(), Fault> {
     let file = create(disk, path)?;
     let written = file.write_at(0, &[bytes]).and_then(|()| file.sync());
     written.and_then(|()| disk.sync_dir(disk::parent(path))).map_err(at(path))
 }
 
 /// Like [`write()`], but a crash leaves the old contents or the new ones.
-pub fn replace<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> Result<(), Fault> {
+pub fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> Result<(), Fault> {
     let new = format!("{path}.tmp");
     let file = create(disk, &new)?;
     file.write_at(0, &[bytes]).and_then(|()| file.sync()).map_err(at(&new))?;
@@ -51,12 +52,12 @@ pub fn replace<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> Result<(), Fault>
 }
 
 /// Renames a file within its directory.
-pub fn rename<D: Disk>(disk: &D, from: &str, to: &str) -> Result<(), Fault> {
+pub fn rename(disk: &dyn Disk, from: &str, to: &str) -> Result<(), Fault> {
     disk.rename(from, to).and_then(|()| disk.sync_dir(disk::parent(to))).map_err(at(from))
 }
 
 /// Removes a file if it exists.
-pub fn remove<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
+pub fn remove(disk: &dyn Disk, path: &str) -> Result<(), Fault> {
     match exists(disk, path)? {
         true => disk.remove(path).and_then(|()| disk.sync_dir(disk::parent(path))).map_err(at(path)),
         false => Ok(()),
@@ -64,12 +65,12 @@ pub fn remove<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
 }
 
 /// Creates or removes an empty marker.
-pub fn mark<D: Disk>(disk: &D, path: &str, is_set: bool) -> Result<(), Fault> {
+pub fn mark(disk: &dyn Disk, path: &str, is_set: bool) -> Result<(), Fault> {
     if is_set { create_marker(disk, path) } else { remove(disk, path) }
 }
 
 /// Creates an empty marker, unless it exists.
-pub fn create_marker<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
+pub fn create_marker(disk: &dyn Disk, path: &str) -> Result<(), Fault> {
     if exists(disk, path)? { Ok(()) } else { write(disk, path, b"") }
 }
 

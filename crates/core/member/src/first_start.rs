@@ -40,7 +40,7 @@ pub enum Role {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn begin<D: Disk>(disk: &D, role: Role) -> Result<(), Fault> {
+pub fn begin(disk: &dyn Disk, role: Role) -> Result<(), Fault> {
     files::write(disk, FIRST_START, CONTENTS.as_bytes())?;
     match role {
         Role::Founder => unconfirmed::record(disk, 0),
@@ -52,11 +52,11 @@ pub fn begin<D: Disk>(disk: &D, role: Role) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn remember_run<D: Disk>(disk: &D, id: MemberId) -> Result<(), Fault> {
+pub fn remember_run(disk: &dyn Disk, id: MemberId) -> Result<(), Fault> {
     if has_run(disk, id)? { Ok(()) } else { files::write(disk, HAS_RUN, format!("{id:x}\n").as_bytes()) }
 }
 
-fn has_run<D: Disk>(disk: &D, id: MemberId) -> Result<bool, Fault> {
+fn has_run(disk: &dyn Disk, id: MemberId) -> Result<bool, Fault> {
     Ok(files::exists(disk, HAS_RUN)? && files::read(disk, HAS_RUN)? == format!("{id:x}\n").as_bytes())
 }
 
@@ -64,7 +64,7 @@ fn has_run<D: Disk>(disk: &D, id: MemberId) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<Check>, Fault> {
+pub fn check(disk: &dyn Disk, id: MemberId, is_strict: bool) -> Result<Option<Check>, Fault> {
     if !files::exists(disk, FIRST_START)? {
         return Ok(None);
     }
@@ -84,7 +84,7 @@ pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn end<D: Disk>(disk: &D, is_unconfirmed: bool) -> Result<(), Fault> {
+pub fn end(disk: &dyn Disk, is_unconfirmed: bool) -> Result<(), Fault> {
     if is_unconfirmed && unconfirmed::minutes(disk)?.is_none() {
         // This must be one step: both markers describe a founder, and neither a confirmed history.
         files::rename(disk, FIRST_START, UNCONFIRMED)?;

@@ -116,9 +116,9 @@ pub struct Stats {
 }
 
 /// All watchers of a member.
-pub struct Hub<D: Disk> {
+pub struct Hub {
     settings: Settings,
-    view: View<D>,
+    view: View,
     /// Every synced watcher has received all its events up to this revision, or starts after it.
     sent_revision: i64,
     now: Millis,
@@ -140,7 +140,7 @@ pub struct Hub<D: Disk> {
     /// The position and the size of a batched stream's last response in `out`, if more events may be added to it.
     open_batches: BTreeMap<StreamId, (usize, usize)>,
     /// The Views of the long responses in `out`.
-    sources: Vec<Source<D>>,
+    sources: Vec<Source>,
     /// Event bytes in flight to all streams.
     in_flight_bytes: usize,
     events: u64,
@@ -150,13 +150,13 @@ pub struct Hub<D: Disk> {
 
 /// The View from which a long response is read.
 #[derive(Debug)]
-pub struct Source<D: Disk> {
+pub struct Source {
     /// The stream of the response.
     pub stream: StreamId,
     /// The revision of its first event. A later View that is compacted below this revision gives the same response.
     pub revision: i64,
     /// The View.
-    pub view: View<D>,
+    pub view: View,
 }
 
 #[derive(Debug, Default)]
@@ -201,9 +201,9 @@ impl Stream {
     }
 }
 
-impl<D: Disk> Hub<D> {
+impl Hub {
     /// Creates a Hub without streams, at the current `view`.
-    pub fn new(settings: Settings, view: View<D>) -> Hub<D> {
+    pub fn new(settings: Settings, view: View) -> Hub {
         Hub {
             settings,
             sent_revision: view.revision(),
@@ -390,7 +390,7 @@ impl<D: Disk> Hub<D> {
     ///
     /// # Errors
     /// If a previous value cannot be read.
-    pub fn publish(&mut self, view: View<D>, changes: &[Events]) -> Result<(), Fault> {
+    pub fn publish(&mut self, view: View, changes: &[Events]) -> Result<(), Fault> {
         if view.applied() <= self.view.applied() {
             // Hub's View already contains these changes. Watchers read them from its history.
             return Ok(());
@@ -410,7 +410,7 @@ impl<D: Disk> Hub<D> {
     }
 
     /// Takes a View without its events, if it is newer. [`Hub::catch_up`] reads the events from history.
-    pub fn refresh(&mut self, view: View<D>) {
+    pub fn refresh(&mut self, view: View) {
         if view.applied() > self.view.applied() {
             self.set_view(view);
         }
@@ -421,7 +421,7 @@ impl<D: Disk> Hub<D> {
     }
 
     /// Switches to a newer View, and cancels the watchers that have lost their permission since the previous one.
-    fn set_view(&mut self, view: View<D>) {
+    fn set_view(&mut self, view: View) {
         let mut denied = BTreeSet::new();
         for auth in view.auth().since(self.view.auth()).filter(|auth| auth.is_enabled()) {
             for (&id, Watcher { user, key, end, .. }) in &self.watchers {
@@ -448,7 +448,7 @@ impl<D: Disk> Hub<D> {
     }
 
     /// Takes the View of an installed snapshot. All watchers continue from its history.
-    pub fn replaced(&mut self, view: View<D>) {
+    pub fn replaced(&mut self, view: View) {
         self.all_fall_behind();
         self.set_view(view);
         self.sent_revision = self.view.revision();
@@ -494,7 +494,7 @@ impl<D: Disk> Hub<D> {
     }
 
     /// Takes the sources of the ready long responses, one for each and in the same order.
-    pub fn take_sources(&mut self) -> Vec<Source<D>> {
+    pub fn take_sources(&mut self) -> Vec<Source> {
         std::mem::take(&mut self.sources)
     }
 

@@ -23,6 +23,7 @@ use frame::Frame;
 use raft::{Append, AppendMark, HardState};
 use retained::Retained;
 use segment::{Segment, path_of, retained_path_of};
+use std::sync::Arc;
 use terms::Terms;
 
 pub use frame::{Identity, Record};
@@ -41,14 +42,14 @@ const GROWTH_BYTES_MAX: u64 = 1 << 30;
 const WRITE_FRAMES_MAX: usize = 1_000;
 
 /// The write-ahead log.
-pub struct Log<D: Disk> {
-    disk: D,
+pub struct Log {
+    disk: Arc<dyn Disk>,
     dir: String,
     identity: Identity,
     segment_bytes: u64,
     segments: Vec<Segment>,
     retained: Retained,
-    writer: SegmentWriter<D::File>,
+    writer: SegmentWriter,
     hard_state: HardState,
     terms: Terms,
     stats: Stats,
@@ -63,12 +64,12 @@ pub struct Stats {
     pub syncs: u64,
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Whether `dir` holds a log.
     ///
     /// # Errors
     /// If the directory exists but cannot be listed.
-    pub fn exists(disk: &D, dir: &str) -> Result<bool, Fault> {
+    pub fn exists(disk: &dyn Disk, dir: &str) -> Result<bool, Fault> {
         Ok(!recover::sequences(disk, dir)?.is_empty())
     }
 
@@ -76,7 +77,7 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// If the log cannot be read or has no identity frame.
-    pub fn identity_in(disk: &D, dir: &str) -> Result<Option<Identity>, Fault> {
+    pub fn identity_in(disk: &dyn Disk, dir: &str) -> Result<Option<Identity>, Fault> {
         recover::identity(disk, dir)
     }
 
@@ -84,8 +85,8 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// If a disk operation fails, or `dir` already holds a log.
-    pub fn create(disk: D, dir: &str, identity: Identity, segment_bytes: u64) -> Result<Log<D>, Fault> {
-        if Log::exists(&disk, dir)? {
+    pub fn create(disk: &dyn Disk, dir: &str, identity: Identity, segment_bytes: u64) -> Result<Log, Fault> {
+        if Log::exists(disk, dir)? {
             return Err(Fault::Mismatch(format!("{dir} already holds a write-ahead log")));
         }
         let at = |source| Fault::Log { path: dir.to_owned(), source };
@@ -93,10 +94,10 @@ impl<D: Disk> Log<D> {
         let hard_state = HardState::default();
         let terms = Terms::from(Index(0), Term(0));
         let header = SegmentHeader { kind: LogKind::WAL, sequence: 0, chain_seed: 0 };
-        let mut writer = new_segment(&disk, dir, header, &preamble(identity, hard_state, (Index(0), Term(0))))?;
+        let mut writer = new_segment(disk, dir, header, &preamble(identity, hard_state, (Index(0), Term(0))))?;
         writer.allocate(segment_bytes);
         Ok(Log {
-            disk,
+            disk: disk.shared(),
             dir: dir.to_owned(),
             identity,
             segment_bytes,
@@ -113,13 +114,13 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// If a disk operation fails or the log is corrupt.
-    pub fn open(disk: D, dir: &str, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
-        let unopened = Log::read(&disk, dir)?;
+    pub fn open(disk: &dyn Disk, dir: &str, segment_bytes: u64) -> Result<(Log, Recovered), Fault> {
+        let unopened = Log::read(disk, dir)?;
         Log::resume(disk, dir, unopened, segment_bytes)
     }
 
     /// The first half of [`Log::open`]. It changes no segment.
-    pub(crate) fn read(disk: &D, dir: &str) -> Result<Unopened, Fault> {
+    pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Unopened, Fault> {
         if Log::exists(disk, dir)? {
             // This comes first, because recovery needs free space.
             retained::remove_leftovers(disk, dir)?;
@@ -128,20 +129,36 @@ impl<D: Disk> Log<D> {
     }
 
     /// The second half of [`Log::open`]. It truncates a torn tail, and makes the contents durable.
-    pub(crate) fn resume(disk: D, dir: &str, log: Unopened, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
+    pub(crate) fn resume(
+        disk: &dyn Disk,
+        dir: &str,
+        log: Unopened,
+        segment_bytes: u64,
+    ) -> Result<(Log, Recovered), Fault> {
         let Unopened { recovered, segments, terms, tail, .. } = log;
         let path = path_of(dir, tail.header.sequence);
-        let mut writer = SegmentWriter::resume(&disk, &path, &tail).map_err(|source| Fault::Log { path, source })?;
+        let mut writer = SegmentWriter::resume(disk, &path, &tail).map_err(|source| Fault::Log { path, source })?;
         writer.allocate(segment_bytes);
         let Recovered { identity, hard_state, .. } = recovered;
         let (dir, retained, stats) = (dir.to_owned(), Retained::default(), Stats::default());
-        let log = Log { disk, dir, identity, segment_bytes, segments, retained, writer, hard_state, terms, stats };
+        let log = Log {
+            disk: disk.shared(),
+            dir,
+            identity,
+            segment_bytes,
+            segments,
+            retained,
+            writer,
+            hard_state,
+            terms,
+            stats,
+        };
         Ok((log, recovered))
     }
 
     /// Atomically writes a segment with a whole new log. Returns the paths of the old segments, which the caller must
     /// remove. One sequence number is skipped, so that the log does not open before that.
-    pub(crate) fn supersede(disk: &D, dir: &str, log: &Recovered) -> Result<Vec<String>, Fault> {
+    pub(crate) fn supersede(disk: &dyn Disk, dir: &str, log: &Recovered) -> Result<Vec<String>, Fault> {
         let at = |source| Fault::Log { path: dir.to_owned(), source };
         disk.create_dir(dir).map_err(at)?;
         retained::remove_leftovers(disk, dir)?;
@@ -170,7 +187,7 @@ impl<D: Disk> Log<D> {
     /// As [`Log::append`].
     pub fn append_with(&mut self, batch: &[Append], syncs: impl FnOnce()) -> Result<Option<AppendMark>, Fault> {
         let Some(last) = batch.last() else { return Ok(None) };
-        if let Err(fault) = batch.iter().try_for_each(|append| dropped::keep(&self.disk, &append.dropped)) {
+        if let Err(fault) = batch.iter().try_for_each(|append| dropped::keep(&*self.disk, &append.dropped)) {
             return self.fail_append(fault);
         }
         if self.writer.len() >= (self.segment_bytes * GROWTH_FACTOR_MAX).min(GROWTH_BYTES_MAX) {
@@ -210,7 +227,7 @@ impl<D: Disk> Log<D> {
     /// Makes space for the next attempt. This member's own writes matter more than another snapshot.
     fn fail_append<T>(&mut self, fault: Fault) -> Result<T, Fault> {
         if fault.is_full() {
-            self.retained.remove(&self.disk, &self.dir, usize::MAX)?;
+            self.retained.remove(&*self.disk, &self.dir, usize::MAX)?;
         }
         Err(fault)
     }
@@ -224,7 +241,7 @@ impl<D: Disk> Log<D> {
         let mut frames = preamble(self.identity, self.hard_state, self.terms.end());
         self.segments.push(Segment { sequence: header.sequence, last_index: Index(0) });
         self.gather(append, &mut frames);
-        self.writer = new_segment(&self.disk, &self.dir, header, &frames)?;
+        self.writer = new_segment(&*self.disk, &self.dir, header, &frames)?;
         self.writer.allocate(self.segment_bytes);
         Ok(())
     }
@@ -258,10 +275,10 @@ impl<D: Disk> Log<D> {
             disk.sync_dir(dir).map_err(fault)?;
         }
         for _ in 0..=free {
-            if !retained.has_surplus(disk, dir, &release) {
+            if !retained.has_surplus(disk.as_ref(), dir, &release) {
                 return Ok(false);
             }
-            retained.remove(disk, dir, 1)?;
+            retained.remove(disk.as_ref(), dir, 1)?;
         }
         Ok(true)
     }
@@ -273,7 +290,7 @@ impl<D: Disk> Log<D> {
     /// If a disk operation fails. No acknowledged data is lost in that case.
     pub fn close(mut self) -> Result<(), Fault> {
         self.writer.mark_durable().map_err(|source| self.fault(source))?;
-        self.retained.remove(&self.disk, &self.dir, usize::MAX)
+        self.retained.remove(&*self.disk, &self.dir, usize::MAX)
     }
 
     /// Tries to preallocate the open segment.
@@ -332,7 +349,7 @@ impl<D: Disk> Log<D> {
     fn cut(&mut self) -> Result<(), Fault> {
         let header = self.seal()?;
         let frames = preamble(self.identity, self.hard_state, self.terms.end());
-        self.writer = new_segment(&self.disk, &self.dir, header, &frames)?;
+        self.writer = new_segment(&*self.disk, &self.dir, header, &frames)?;
         self.writer.allocate(self.segment_bytes);
         self.segments.push(Segment { sequence: header.sequence, last_index: Index(0) });
         Ok(())
@@ -362,12 +379,12 @@ fn preamble<'a>(identity: Identity, hard_state: HardState, (index, term): (Index
 
 /// Creates a segment with `frames`, which begin with the preamble. The file gets its final name only when they are
 /// durable, so every segment has an identity.
-fn new_segment<D: Disk>(
-    disk: &D,
+fn new_segment(
+    disk: &dyn Disk,
     dir: &str,
     header: SegmentHeader,
     frames: &[Frame<'_>],
-) -> Result<SegmentWriter<D::File>, Fault> {
+) -> Result<SegmentWriter, Fault> {
     let path = path_of(dir, header.sequence);
     let fault = |source| Fault::Log { path: path.clone(), source };
     let temporary = format!("{path}.new");

@@ -27,9 +27,9 @@ const ROUNDS_MAX: usize = 32;
 const RESIDENT_BYTES: usize = 4 << 20;
 
 /// The result of [`salvage`].
-pub struct Salvaged<D: Disk> {
+pub struct Salvaged {
     /// The recovered state.
-    pub store: Store<D>,
+    pub store: Store,
     /// Empty if the state has every write that the sources' members have acknowledged.
     pub losses: Vec<Loss>,
     /// Whether the sources include a member of every majority. If not, others may have acknowledged later writes.
@@ -42,10 +42,10 @@ pub struct Salvaged<D: Disk> {
 ///
 /// # Errors
 /// If a file cannot be read or written, or the sources are not of one history.
-pub fn salvage<D: Disk>(sources: &[Source<D>], scratch: &D) -> Result<Salvaged<D>, Error> {
+pub fn salvage(sources: &[Source], scratch: &dyn Disk) -> Result<Salvaged, Error> {
     let mut work = Work { scratch, stores: 0, copies: Copies::default(), entries: Entries::new(sources) };
     for (number, source) in sources.iter().enumerate() {
-        let applied = work.copies.add(&source.name, &source.disk, dirs::STORE).map_err(|fault| source.error(fault))?;
+        let applied = work.copies.add(&source.name, &*source.disk, dirs::STORE).map_err(|fault| source.error(fault))?;
         work.entries.read(number, applied)?;
         work.add_snapshots(source)?;
     }
@@ -69,22 +69,22 @@ pub fn salvage<D: Disk>(sources: &[Source<D>], scratch: &D) -> Result<Salvaged<D
     Ok(Salvaged { store, losses, has_quorum: end.has_quorum, revision_max })
 }
 
-struct Work<'a, D: Disk> {
-    scratch: &'a D,
+struct Work<'a> {
+    scratch: &'a dyn Disk,
     /// The number of stores that were created.
     stores: usize,
-    copies: Copies<D>,
-    entries: Entries<'a, D>,
+    copies: Copies,
+    entries: Entries<'a>,
 }
 
-impl<D: Disk> Work<'_, D> {
+impl Work<'_> {
     /// Adds the snapshots that a member has received and not installed, if they are intact.
-    fn add_snapshots(&mut self, source: &Source<D>) -> Result<(), Error> {
+    fn add_snapshots(&mut self, source: &Source) -> Result<(), Error> {
         for name in source.disk.list(dirs::SNAPSHOTS).unwrap_or_default() {
             let index = name.strip_suffix(".snap.db").and_then(|index| u64::from_str_radix(index, 16).ok().map(Index));
             let Some(index) = index else { continue };
             let (dir, mut store) = self.create()?;
-            match boot::received::install_verified(&source.disk, &mut store, index) {
+            match boot::received::install_verified(&*source.disk, &mut store, index) {
                 Err(fault) if fault.disk_error().is_some() => return Err(source.error(fault)),
                 Ok(true) => drop(self.copies.add(&source.name, self.scratch, &dir)?),
                 Ok(false) | Err(_) => {}
@@ -93,7 +93,7 @@ impl<D: Disk> Work<'_, D> {
         Ok(())
     }
 
-    fn recover(&mut self) -> Result<(Store<D>, Survey, Vec<Loss>), Error> {
+    fn recover(&mut self) -> Result<(Store, Survey, Vec<Loss>), Error> {
         let (mut merged, mut reached) = (None::<String>, Index(0));
         let mut survey = self.survey(None)?;
         for _ in 0..ROUNDS_MAX {
@@ -121,7 +121,7 @@ impl<D: Disk> Work<'_, D> {
     }
 
     /// Takes every intact record, also after holes.
-    fn recover_rest(&mut self, survey: &Survey) -> Result<(Store<D>, Vec<Loss>), Error> {
+    fn recover_rest(&mut self, survey: &Survey) -> Result<(Store, Vec<Loss>), Error> {
         let (dir, mut store, missing) = self.fill(survey.last_batch)?;
         self.entries.apply(&mut store)?;
         if !has_reached(&store, survey) {
@@ -143,17 +143,17 @@ impl<D: Disk> Work<'_, D> {
         Ok(survey)
     }
 
-    fn fill(&mut self, until: Point) -> Result<(String, Store<D>, Missing), Error> {
+    fn fill(&mut self, until: Point) -> Result<(String, Store, Missing), Error> {
         let (dir, mut store) = self.create()?;
         let missing = store::salvage::fill(&mut store, &self.copies, until)?;
         Ok((dir, store, missing))
     }
 
-    fn create(&mut self) -> Result<(String, Store<D>), Error> {
+    fn create(&mut self) -> Result<(String, Store), Error> {
         self.stores += 1;
         let dir = format!("merged.{}", self.stores);
         let settings = Settings { resident_bytes: RESIDENT_BYTES, ..Settings::default() };
-        let store = Store::create(self.scratch.clone(), &dir, settings)?;
+        let store = Store::create(self.scratch, &dir, settings)?;
         Ok((dir, store))
     }
 
@@ -169,6 +169,6 @@ fn index_of(batch: Point) -> Index {
 }
 
 /// Whether no revision log has anything later than the store.
-fn has_reached<D: Disk>(store: &Store<D>, survey: &Survey) -> bool {
+fn has_reached(store: &Store, survey: &Survey) -> bool {
     store.applied().0 >= index_of(survey.last_batch) && store.view().revision() >= survey.end.revision()
 }

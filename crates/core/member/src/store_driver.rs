@@ -16,28 +16,28 @@
 use crate::core::Applied;
 use crate::ids::{Index, MemberId, RequestId};
 use crate::{Fault, boot, limits};
-use disk::Disk;
+use disk::{Disk, DiskFile};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use store::auth::AuthChange;
 use store::{AppliedEvents, Entry, LeaseChange, Refusal, Reply, Store, SweepStep, View};
 
 /// A file of the revision log, with the index and the file length that syncing it makes durable.
-pub type Sync<F> = (Arc<F>, Index, u64);
+pub type Sync = (Arc<dyn DiskFile>, Index, u64);
 
 /// An action for the caller to execute.
-pub enum Effect<D: Disk> {
+pub enum Effect {
     /// Update the tokens of this member.
     Auth(Vec<AuthChange>),
     /// Call [`publish`] with the View and its events.
-    Publish(View<D>, AppliedEvents),
+    Publish(View, AppliedEvents),
     /// Like `Publish`, for the View of an installed snapshot, which has no events. Drop all simple tokens first,
     /// because the snapshot may hide a change of a password.
-    Replace(View<D>),
+    Replace(View),
     /// Pass these changes to the lease driver.
     Leases(Vec<LeaseChange>),
     /// Reset the lease driver to the leases of this View.
-    ReplaceLeases(View<D>),
+    ReplaceLeases(View),
     /// Respond to this member's requests. Another thread completes a [`Reply::Unread`].
     Answer(Vec<(RequestId, Result<Reply, Refusal>)>),
     /// Report the applied index to Core.
@@ -48,11 +48,11 @@ pub enum Effect<D: Disk> {
     /// entries.
     Durable(Index),
     /// Sync this file in the background, then call [`StoreDriver::synced`].
-    Sync(Sync<D::File>),
+    Sync(Sync),
 }
 
 /// The two steps of publishing a View. They are one effect, because a threaded runtime holds a lock across both.
-pub trait Publisher<D: Disk> {
+pub trait Publisher {
     /// Why Hub could not be notified.
     type Error;
 
@@ -60,10 +60,10 @@ pub trait Publisher<D: Disk> {
     ///
     /// # Errors
     /// If Hub cannot process the View.
-    fn notify_hub(&mut self, view: &View<D>, events: Option<AppliedEvents>) -> Result<(), Self::Error>;
+    fn notify_hub(&mut self, view: &View, events: Option<AppliedEvents>) -> Result<(), Self::Error>;
 
     /// Makes the View visible to readers.
-    fn show_to_readers(&mut self, view: View<D>);
+    fn show_to_readers(&mut self, view: View);
 }
 
 /// Passes a View to Hub, and only then to readers. A watch from "now" that follows a read then never starts before the
@@ -71,11 +71,7 @@ pub trait Publisher<D: Disk> {
 ///
 /// # Errors
 /// As [`Publisher::notify_hub`].
-pub fn publish<D: Disk, P: Publisher<D>>(
-    publisher: &mut P,
-    view: View<D>,
-    events: Option<AppliedEvents>,
-) -> Result<(), P::Error> {
+pub fn publish<P: Publisher>(publisher: &mut P, view: View, events: Option<AppliedEvents>) -> Result<(), P::Error> {
     publisher.notify_hub(&view, events)?;
     publisher.show_to_readers(view);
     Ok(())
@@ -98,8 +94,8 @@ impl SyncRule {
 }
 
 /// Applies entries to Store and queues the resulting effects.
-pub struct StoreDriver<D: Disk> {
-    store: Store<D>,
+pub struct StoreDriver {
+    store: Store,
     rule: SyncRule,
     /// The upper 16 bits of the ids of this member's requests.
     own_ids: u64,
@@ -111,12 +107,12 @@ pub struct StoreDriver<D: Disk> {
     reported: Index,
     /// Bytes of entries since `sync_requested`.
     bytes: u64,
-    effects: VecDeque<Effect<D>>,
+    effects: VecDeque<Effect>,
 }
 
-impl<D: Disk> StoreDriver<D> {
+impl StoreDriver {
     /// Drives the store of this member.
-    pub fn new(store: Store<D>, member_id: MemberId, committed_at_start: Index, rule: SyncRule) -> StoreDriver<D> {
+    pub fn new(store: Store, member_id: MemberId, committed_at_start: Index, rule: SyncRule) -> StoreDriver {
         let (sync_requested, _) = store.applied();
         let own_ids = member_id.0 & 0xffff;
         StoreDriver {
@@ -132,12 +128,12 @@ impl<D: Disk> StoreDriver<D> {
     }
 
     /// The store.
-    pub fn store(&self) -> &Store<D> {
+    pub fn store(&self) -> &Store {
         &self.store
     }
 
     /// The store, for maintenance such as flushing.
-    pub fn store_mut(&mut self) -> &mut Store<D> {
+    pub fn store_mut(&mut self) -> &mut Store {
         &mut self.store
     }
 
@@ -146,7 +142,7 @@ impl<D: Disk> StoreDriver<D> {
     ///
     /// # Errors
     /// If a sync cannot begin: the store must not be used any more.
-    pub fn next_effect(&mut self) -> Result<Option<Effect<D>>, Fault> {
+    pub fn next_effect(&mut self) -> Result<Option<Effect>, Fault> {
         if let Some(effect) = self.effects.pop_front() {
             return Ok(Some(effect));
         }
@@ -178,7 +174,7 @@ impl<D: Disk> StoreDriver<D> {
         &mut self,
         entries: &[Entry],
         is_awaited: impl Fn(RequestId) -> bool,
-        observe: impl FnOnce(&store::Applied, &Store<D>),
+        observe: impl FnOnce(&store::Applied, &Store),
     ) -> Result<(), Fault> {
         self.bytes = self.bytes.saturating_add(bytes_of(entries));
         if entries.iter().filter_map(store::roster::Command::of).any(|change| change.depends_on_flag()) {
@@ -233,7 +229,7 @@ impl<D: Disk> StoreDriver<D> {
     ///
     /// # Errors
     /// As [`Store::finish_sweep`]: the store must not be used any more.
-    pub fn finish_sweep(&mut self, step: SweepStep<D>, published: &View<D>) -> Result<Option<View<D>>, Fault> {
+    pub fn finish_sweep(&mut self, step: SweepStep, published: &View) -> Result<Option<View>, Fault> {
         self.store.finish_sweep(step)?;
         let stats = self.store.stats();
         let resized =
@@ -244,7 +240,7 @@ impl<D: Disk> StoreDriver<D> {
     }
 
     /// Records that a requested sync is complete.
-    pub fn synced(&mut self, (file, index, length): &Sync<D::File>) {
+    pub fn synced(&mut self, (file, index, length): &Sync) {
         self.store.record_synced(file, *index, *length);
         self.report_durable();
     }
@@ -281,31 +277,31 @@ mod tests {
     const RULE: SyncRule = SyncRule { entries: 10, bytes: 5_000 };
     const ME: u64 = 0xab_0001;
 
-    fn driver() -> StoreDriver<SimDisk> {
+    fn driver() -> StoreDriver {
         let disk = SimDisk::new(1, SimFaults::default());
-        let store = Store::create(disk, boot::dirs::STORE, Settings::default()).unwrap();
+        let store = Store::create(&disk, boot::dirs::STORE, Settings::default()).unwrap();
         StoreDriver::new(store, MemberId(ME), Index(0), RULE)
     }
 
     /// Returns an entry with the next index.
-    fn entry(driver: &StoreDriver<SimDisk>, request: InternalRaftRequest) -> Entry {
+    fn entry(driver: &StoreDriver, request: InternalRaftRequest) -> Entry {
         let (applied, _) = driver.store().applied();
         let header = Some(RequestHeader { id: ME << 48 | applied.0, ..Default::default() });
         let data = InternalRaftRequest { header, ..request }.encode_to_vec().into();
         Entry { index: applied + 1, term: Term(1), kind: EntryKind::Normal, data }
     }
 
-    fn put(driver: &StoreDriver<SimDisk>, bytes: usize) -> Entry {
+    fn put(driver: &StoreDriver, bytes: usize) -> Entry {
         let put = PutRequest { key: "k".into(), value: vec![7; bytes].into(), ..Default::default() };
         entry(driver, InternalRaftRequest { put: Some(put), ..Default::default() })
     }
 
-    fn effects(driver: &mut StoreDriver<SimDisk>) -> Vec<Effect<SimDisk>> {
+    fn effects(driver: &mut StoreDriver) -> Vec<Effect> {
         std::iter::from_fn(|| driver.next_effect().unwrap()).collect()
     }
 
-    fn names(effects: &[Effect<SimDisk>]) -> Vec<&'static str> {
-        let name = |effect: &Effect<SimDisk>| match effect {
+    fn names(effects: &[Effect]) -> Vec<&'static str> {
+        let name = |effect: &Effect| match effect {
             Effect::Auth(_) => "auth",
             Effect::Publish(..) => "publish",
             Effect::Replace(_) => "replace",

@@ -24,7 +24,7 @@ fn main() {
 
 fn run(disk: &OsDisk, keys: u64) {
     let settings = Settings::default();
-    let mut store = Store::create(disk.clone(), "revisions", settings.clone()).expect("a new store");
+    let mut store = Store::create(disk, "revisions", settings.clone()).expect("a new store");
     println!("{keys} keys of 17 bytes, values of {VALUE_BYTES}");
     for batch in [100, 1] {
         let elapsed = write(&mut store, keys, keys, batch, |at| at);
@@ -65,7 +65,7 @@ fn run(disk: &OsDisk, keys: u64) {
     store.sync().expect("a sync");
     drop((view, store));
     let began = Instant::now();
-    let mut store = Store::open(disk.clone(), "revisions", settings).expect("the store reopens");
+    let mut store = Store::open(disk, "revisions", settings).expect("the store reopens");
     report("open, for each record", began.elapsed(), count);
 
     let revision = store.view().revision();
@@ -88,7 +88,7 @@ fn run(disk: &OsDisk, keys: u64) {
 }
 
 /// Applies `count` puts with a view after each batch.
-fn write(store: &mut Store<OsDisk>, count: u64, keys: u64, batch: u64, which: impl Fn(u64) -> u64) -> Duration {
+fn write(store: &mut Store, count: u64, keys: u64, batch: u64, which: impl Fn(u64) -> u64) -> Duration {
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
     let mut elapsed = Duration::ZERO;
     let mut view = store.view();

@@ -57,7 +57,7 @@ pub enum Interest {
     Response,
 }
 
-impl<D: Disk> Store<D> {
+impl Store {
     /// Reads the `entries` of a log before they are applied, because later ones show the result of earlier ones
     /// ([`Hindsight`](crate::Hindsight)). Those that are already applied are skipped.
     pub fn foresee(&mut self, entries: impl Iterator<Item = Entry>) {
@@ -95,8 +95,8 @@ impl<D: Disk> Store<D> {
 }
 
 /// Applies entries until the batch is full, and writes it. Returns the remaining entries.
-fn apply_batch<'a, D: Disk>(
-    store: &mut Store<D>,
+fn apply_batch<'a>(
+    store: &mut Store,
     mut entries: &'a [Entry],
     wanted: &dyn Fn(RequestId) -> Interest,
     applied: &mut Applied,
@@ -178,11 +178,11 @@ pub fn check_decodable(entry: &Entry) -> Result<(), Undecodable> {
 }
 
 /// The state needed to apply one batch.
-struct Applier<'a, F> {
+struct Applier<'a> {
     settings: &'a Settings,
     state: &'a mut State,
     stats: &'a mut Stats,
-    log: &'a Log<F>,
+    log: &'a Log,
     batch: &'a mut Batch,
     applied: &'a mut Applied,
     /// Live bytes of the log without the batch.
@@ -196,7 +196,7 @@ struct Applier<'a, F> {
 /// A refusal is a response to the client. A fault stops the process.
 type Outcome = Result<Result<Reply, Refusal>, Fault>;
 
-impl<F: DiskFile> Applier<'_, F> {
+impl Applier<'_> {
     fn entry(&mut self, entry: &Entry, wanted: &dyn Fn(RequestId) -> Interest) -> Result<(), Fault> {
         let interest_in = |id| if id == 0 { Interest::None } else { wanted(id) };
         let unknown = |what: String| Fault::Unknown { index: entry.index.0, what };
@@ -304,7 +304,7 @@ impl<F: DiskFile> Applier<'_, F> {
     }
 
     /// Begins a revision.
-    fn write(&mut self) -> Write<'_, F> {
+    fn write(&mut self) -> Write<'_> {
         Write::new(self.state, self.log, self.batch, self.stats, &mut self.unread)
     }
 

@@ -206,7 +206,7 @@ impl Batch {
     }
 
     /// Adds the key changes to the index of `log`.
-    pub(crate) fn index<F: DiskFile>(&self, log: &mut Log<F>) {
+    pub(crate) fn index(&self, log: &mut Log) {
         for change in &self.changes {
             log.push(change.revision, change.tombstone, change.previous, self.location(change));
         }

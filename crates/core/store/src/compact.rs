@@ -38,23 +38,23 @@ pub struct FinishedCompaction {
 }
 
 /// A step of reclaiming space, from [`Store::begin_sweep`](crate::Store::begin_sweep). Any thread can run it.
-pub struct SweepStep<D: Disk> {
+pub struct SweepStep {
     /// The first segment of the log. It changes when a snapshot is installed.
     base: u64,
-    hashes: Hashes<D>,
-    task: Task<D>,
+    hashes: Hashes,
+    task: Task,
     fault: Option<Fault>,
 }
 
-enum Task<D: Disk> {
+enum Task {
     None,
     /// Continue a search, and collect what it finds.
-    Search(Box<Search<D::File>>, Dead),
+    Search(Box<Search>, Dead),
     /// Continue a rewrite. The keys decide which records are live.
-    Copy(SharedSweep<D>, Box<OwnedReadContext<D::File>>),
+    Copy(SharedSweep, Box<OwnedReadContext>),
 }
 
-impl<D: Disk> SweepStep<D> {
+impl SweepStep {
     /// Reads about `budget_bytes`, and returns the part of them that is left for a next step.
     /// [`Store::finish_sweep`](crate::Store::finish_sweep) reports an error.
     pub fn run(&mut self, budget_bytes: u64) -> u64 {
@@ -80,27 +80,27 @@ impl<D: Disk> SweepStep<D> {
     }
 }
 
-impl<D: Disk> fmt::Debug for SweepStep<D> {
+impl fmt::Debug for SweepStep {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "SweepStep {{ hashes: {:?}, fault: {:?} }}", self.hashes, self.fault)
     }
 }
 
 /// The progress of finding the records that compactions have dropped.
-pub(crate) struct Reclaimer<D: Disk> {
+pub(crate) struct Reclaimer {
     /// Dead records have been counted up to this compacted revision.
     counted: i64,
     /// The unfinished search, unless a step has it.
-    search: Option<Box<Search<D::File>>>,
+    search: Option<Box<Search>>,
 }
 
-impl<D: Disk> Reclaimer<D> {
-    pub(crate) fn new(counted: i64) -> Reclaimer<D> {
+impl Reclaimer {
+    pub(crate) fn new(counted: i64) -> Reclaimer {
         Reclaimer { counted, search: None }
     }
 
     /// See [`Store::begin_sweep`](crate::Store::begin_sweep).
-    pub(crate) fn begin(&mut self, writer: &mut Writer<D>, state: &State) -> Result<SweepStep<D>, Fault> {
+    pub(crate) fn begin(&mut self, writer: &mut Writer, state: &State) -> Result<SweepStep, Fault> {
         // Finish a running rewrite first, because it reads the log as it was when the rewrite started.
         let task = if writer.background.sweep.is_none() && self.counted < state.compacted {
             let begin = || Box::new(Search::new(writer.log(), self.counted, state.compacted));
@@ -117,8 +117,8 @@ impl<D: Disk> Reclaimer<D> {
     /// See [`Store::finish_sweep`](crate::Store::finish_sweep).
     pub(crate) fn finish(
         &mut self,
-        step: SweepStep<D>,
-        writer: &mut Writer<D>,
+        step: SweepStep,
+        writer: &mut Writer,
         state: &mut State,
         stats: &mut Stats,
     ) -> Result<u64, Fault> {
@@ -160,14 +160,14 @@ impl<D: Disk> Reclaimer<D> {
     }
 
     /// See [`Store::finished_compaction`](crate::Store::finished_compaction).
-    pub(crate) fn finished(&self, writer: &Writer<D>, revision: i64) -> Option<FinishedCompaction> {
+    pub(crate) fn finished(&self, writer: &Writer, revision: i64) -> Option<FinishedCompaction> {
         let hashes = &writer.background.hashes;
         let is_finished = revision <= self.counted && !hashes.is_running(revision);
         is_finished.then(|| FinishedCompaction { hash: hashes.at(revision).ok().flatten().map(|kv| kv.hash) })
     }
 
     /// See [`Store::wants_sweep`](crate::Store::wants_sweep).
-    pub(crate) fn wants_sweep(&self, writer: &Writer<D>, state: &State) -> bool {
+    pub(crate) fn wants_sweep(&self, writer: &Writer, state: &State) -> bool {
         !writer.background.hashes.is_idle()
             || writer.background.sweep.is_some()
             || self.counted < state.compacted
@@ -177,7 +177,7 @@ impl<D: Disk> Reclaimer<D> {
 }
 
 /// The rewrite to continue, if any. It may be a new one.
-fn rewrite<D: Disk>(writer: &mut Writer<D>, state: &State) -> Result<Option<SharedSweep<D>>, Fault> {
+fn rewrite(writer: &mut Writer, state: &State) -> Result<Option<SharedSweep>, Fault> {
     if writer.background.sweep.is_none() {
         if std::mem::take(&mut writer.background.may_seal) {
             seal_if_dirty(writer, state)?;

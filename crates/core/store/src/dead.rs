@@ -23,8 +23,8 @@ const CHANGE_BYTES: u64 = 128;
 const DELETION_BYTES: u64 = 1 << 10;
 
 /// A walk over the changes between two compacted revisions. No segment is rewritten while it is unfinished.
-pub(crate) struct Search<F> {
-    walk: Walk<F>,
+pub(crate) struct Search {
+    walk: Walk,
     /// The earlier and the later compacted revision.
     after: i64,
     upto: i64,
@@ -39,8 +39,8 @@ pub(crate) struct Dead {
     deletions: Vec<(Found, Vec<u8>)>,
 }
 
-impl<F: DiskFile> Search<F> {
-    pub(crate) fn new(log: &Log<F>, after: i64, upto: i64) -> Search<F> {
+impl Search {
+    pub(crate) fn new(log: &Log, after: i64, upto: i64) -> Search {
         // Deletions exactly at the earlier revision were kept for watchers. They can be dropped now.
         Search { walk: log.walk_from(Revision { main: after, sub: 0 }, READ_BYTES), after, upto, is_finished: false }
     }
@@ -72,7 +72,7 @@ impl<F: DiskFile> Search<F> {
 
 impl Dead {
     /// Removes the deleted keys and counts the dead records. Returns their number.
-    pub(crate) fn record<D: Disk>(mut self, writer: &mut Writer<D>, state: &mut State) -> u64 {
+    pub(crate) fn record(mut self, writer: &mut Writer, state: &mut State) -> u64 {
         for (found, key) in self.deletions {
             if state.keys.get(&key).is_some_and(|head| head.modified == found.entry.revision) {
                 state.keys.remove(&key);

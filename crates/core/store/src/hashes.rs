@@ -43,7 +43,7 @@ const CACHED_MAX: usize = 10;
 const PINNED_MAX: usize = 4;
 
 /// The hash of a compaction.
-struct CompactionHash<D: Disk> {
+struct CompactionHash {
     /// The compacted revision.
     revision: i64,
     /// The previous compacted revision.
@@ -54,18 +54,18 @@ struct CompactionHash<D: Disk> {
     is_pinned: AtomicBool,
     /// Whether the next step aborts it. Set if an abort finds another thread at work.
     is_unwanted: AtomicBool,
-    progress: Mutex<Progress<D>>,
+    progress: Mutex<Progress>,
 }
 
-enum Progress<D: Disk> {
-    Running(Box<CompactionHashing<D::File>>),
+enum Progress {
+    Running(Box<CompactionHashing>),
     Hash(u32),
     Aborted,
 }
 
-impl<D: Disk> CompactionHash<D> {
+impl CompactionHash {
     /// Hashes about `budget_bytes` more. Returns true when no work is left.
-    fn step(&self, progress: &mut Progress<D>, budget_bytes: u64) -> Result<bool, Fault> {
+    fn step(&self, progress: &mut Progress, budget_bytes: u64) -> Result<bool, Fault> {
         if let Progress::Running(hashing) = progress {
             let Some(hash) = hashing.step(budget_bytes)? else { return Ok(false) };
             self.complete(progress, Progress::Hash(hash));
@@ -74,13 +74,13 @@ impl<D: Disk> CompactionHash<D> {
     }
 
     /// Stores the result and releases the pinned state.
-    fn complete(&self, progress: &mut Progress<D>, result: Progress<D>) {
+    fn complete(&self, progress: &mut Progress, result: Progress) {
         *progress = result;
         self.is_pinned.store(false, Ordering::Relaxed);
     }
 
     /// `None` if another thread holds the lock.
-    fn try_lock(&self) -> Option<MutexGuard<'_, Progress<D>>> {
+    fn try_lock(&self) -> Option<MutexGuard<'_, Progress>> {
         self.progress.try_lock()
     }
 
@@ -98,43 +98,42 @@ impl<D: Disk> CompactionHash<D> {
 }
 
 /// The hashes of the last compactions. Cloning increments one reference count.
-pub(crate) struct Hashes<D: Disk>(Arc<Inner<D>>);
+pub(crate) struct Hashes(Arc<Inner>);
 
-struct Inner<D: Disk> {
-    cached: Vec<Arc<CompactionHash<D>>>,
+struct Inner {
+    cached: Vec<Arc<CompactionHash>>,
     live: LiveRows,
 }
 
-impl<D: Disk> Clone for Hashes<D> {
-    fn clone(&self) -> Hashes<D> {
+impl Clone for Hashes {
+    fn clone(&self) -> Hashes {
         Hashes(self.0.clone())
     }
 }
 
-impl<D: Disk> Default for Hashes<D> {
-    fn default() -> Hashes<D> {
+impl Default for Hashes {
+    fn default() -> Hashes {
         Hashes(Arc::new(Inner { cached: Vec::new(), live: LiveRows::default() }))
     }
 }
 
-impl<D: Disk> fmt::Debug for Hashes<D> {
+impl fmt::Debug for Hashes {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.debug_list().entries(self.0.cached.iter().map(|cached| cached.revision)).finish()
     }
 }
 
-impl<D: Disk> Hashes<D> {
+impl Hashes {
     /// Schedules the hashes of these compactions, each given as its revision and the previous compacted revision.
-    pub(crate) fn schedule(&mut self, context: &OwnedReadContext<D::File>, applied: Index, compactions: &[(i64, i64)]) {
+    pub(crate) fn schedule(&mut self, context: &OwnedReadContext, applied: Index, compactions: &[(i64, i64)]) {
         let mut pinned: Vec<Index> =
             self.0.cached.iter().filter(|cached| cached.is_pinned()).map(|cached| cached.applied).collect();
         pinned.dedup();
         if pinned.len() >= PINNED_MAX {
             return;
         }
-        let is_aborted = |cached: &CompactionHash<D>| {
-            cached.try_lock().is_some_and(|progress| matches!(*progress, Progress::Aborted))
-        };
+        let is_aborted =
+            |cached: &CompactionHash| cached.try_lock().is_some_and(|progress| matches!(*progress, Progress::Aborted));
         let mut cached: Vec<_> = self.0.cached.iter().filter(|cached| !is_aborted(cached)).cloned().collect();
         // A request for revision 0 means the current revision. (etcd returns the hash of a compaction to 0, if there
         // was one.)
@@ -149,7 +148,7 @@ impl<D: Disk> Hashes<D> {
     }
 
     /// The hashes after a snapshot has replaced the rows. The next compaction reads all of them.
-    pub(crate) fn after_install(&self) -> Hashes<D> {
+    pub(crate) fn after_install(&self) -> Hashes {
         Hashes(Arc::new(Inner { cached: self.0.cached.clone(), live: LiveRows::default() }))
     }
 
@@ -179,7 +178,7 @@ impl<D: Disk> Hashes<D> {
         Ok(())
     }
 
-    fn next(&self) -> Option<(&CompactionHash<D>, MutexGuard<'_, Progress<D>>)> {
+    fn next(&self) -> Option<(&CompactionHash, MutexGuard<'_, Progress>)> {
         let first = self.0.cached.iter().find(|cached| cached.is_pinned())?;
         Some((first, first.try_lock()?))
     }

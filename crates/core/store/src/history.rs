@@ -29,8 +29,8 @@ const CHANGES_PER_KEY_MIN: usize = 4;
 /// Events in revision order, from [`View::history`](crate::View::history) or
 /// [`View::history_of`](crate::View::history_of). Later changes and compactions do not affect the iterator.
 #[derive(Debug)]
-pub struct History<D: Disk> {
-    walk: Walk<D::File>,
+pub struct History {
+    walk: Walk,
     /// The changes to return. Without a selection, they are those of `walk`.
     selection: Option<Peekable<std::vec::IntoIter<Found>>>,
     /// The next change of `walk`.
@@ -39,19 +39,14 @@ pub struct History<D: Disk> {
     read_bytes: usize,
 }
 
-impl<D: Disk> History<D> {
-    pub(crate) fn new(log: &Log<D::File>, from: i64, upto: i64) -> History<D> {
+impl History {
+    pub(crate) fn new(log: &Log, from: i64, upto: i64) -> History {
         let mut walk = log.walk_from(Revision { main: from, sub: 0 }, READ_BYTES);
         History { next: walk.next(), walk, selection: None, upto, read_bytes: 0 }
     }
 
     /// See [`View::history_of`](crate::View::history_of).
-    pub(crate) fn of(
-        context: &ReadContext<'_, D::File>,
-        keys: KeyRange<'_>,
-        from: i64,
-        changes_max: usize,
-    ) -> Option<History<D>> {
+    pub(crate) fn of(context: &ReadContext<'_>, keys: KeyRange<'_>, from: i64, changes_max: usize) -> Option<History> {
         let (mut newest, mut scan) = (Vec::new(), context.keys.scan(keys).changed_after(from - 1));
         while let Some((_, head)) = scan.next() {
             if newest.len() == changes_max {
@@ -109,7 +104,7 @@ impl<D: Disk> History<D> {
     }
 }
 
-impl<D: Disk> Iterator for History<D> {
+impl Iterator for History {
     type Item = Result<Events, Fault>;
 
     fn next(&mut self) -> Option<Result<Events, Fault>> {
@@ -118,7 +113,7 @@ impl<D: Disk> Iterator for History<D> {
 }
 
 /// The changes in `from..=upto` of the keys with these newest changes, in order. `None` if there are too many.
-fn changes_in<F: DiskFile>(log: &Log<F>, newest: &[Revision], from: i64, upto: i64, max: usize) -> Option<Vec<Found>> {
+fn changes_in(log: &Log, newest: &[Revision], from: i64, upto: i64, max: usize) -> Option<Vec<Found>> {
     let mut changes = Vec::new();
     for &later in newest {
         let mut next = log.newest_at(later, upto);
@@ -136,8 +131,8 @@ fn changes_in<F: DiskFile>(log: &Log<F>, newest: &[Revision], from: i64, upto: i
 }
 
 /// See [`View::each_history_size`](crate::View::each_history_size).
-pub(crate) fn each_size<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+pub(crate) fn each_size(
+    context: &ReadContext<'_>,
     keys: KeyRange<'_>,
     mut changes_left: usize,
     mut visit: impl FnMut(&[u8], u64, i64),
@@ -165,10 +160,7 @@ pub(crate) fn each_size<F: DiskFile>(
 }
 
 /// The events at and after `from`, one at a time, with their main revisions.
-pub(crate) fn events_from<F: DiskFile>(
-    log: &Log<F>,
-    from: Revision,
-) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<F> {
+pub(crate) fn events_from(log: &Log, from: Revision) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<> {
     let mut walk = log.walk_from(from, SHORT_READ_BYTES);
     std::iter::from_fn(move || {
         let found = walk.next()?;

@@ -11,13 +11,13 @@ use crate::roster::Roster;
 use crate::snapshot::{Metadata, Reader, chain, state};
 use crate::store::Store;
 
-impl<D: Disk> Store<D> {
+impl Store {
     /// Replaces all state with the database of a stopped etcd member. Durable when this returns. `roster` and the
     /// `term` of the last applied entry replace those of the database, which can be stale.
     ///
     /// # Errors
     /// [`Fault::Image`] if the image is invalid. The store is then unchanged.
-    pub fn import<S: ReadAt>(&mut self, image: S, roster: Roster, term: Term) -> Result<(), Fault> {
+    pub fn import(&mut self, image: &dyn ReadAt, roster: Roster, term: Term) -> Result<(), Fault> {
         self.replace(Reader::open(image)?, |metadata, sum| {
             let index = metadata.applied;
             let state = state(Metadata { roster: Arc::new(roster), ..metadata }, index, term, None, &[]);

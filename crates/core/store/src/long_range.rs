@@ -41,8 +41,8 @@ const KEPT_ENTRY_BYTES: usize = 128;
 
 /// A range response that is measured first and encoded in pieces. Holds its view.
 #[derive(Debug)]
-pub struct LongRange<D: Disk> {
-    view: View<D>,
+pub struct LongRange {
+    view: View,
     request: RangeRequest,
     options: Options,
     more: bool,
@@ -92,7 +92,7 @@ impl Sorted {
 }
 
 /// The peak memory that [`LongRange::measure`] uses for sorting, in bytes.
-pub(crate) fn sorted_bytes<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> usize {
+pub(crate) fn sorted_bytes(context: &ReadContext<'_>, request: &RangeRequest) -> usize {
     match Options::of(context, request) {
         Ok(options) if !options.by_key && !request.count_only => {
             sorted_max(context, request, &options) * SORTED_BYTES + kept_bytes_max(context, request, &options)
@@ -102,17 +102,17 @@ pub(crate) fn sorted_bytes<F>(context: &ReadContext<'_, F>, request: &RangeReque
     }
 }
 
-impl<D: Disk> View<D> {
+impl View {
     /// Measures the response to a validated range that is too large to hold in memory. Takes time linear in the number
     /// of keys.
-    pub fn long_range(&self, request: &RangeRequest) -> Result<LongRange<D>, ReadError> {
+    pub fn long_range(&self, request: &RangeRequest) -> Result<LongRange, ReadError> {
         LongRange::measure(self, request)
     }
 }
 
-impl<D: Disk> LongRange<D> {
+impl LongRange {
     /// Measures the response to a validated request.
-    pub(crate) fn measure(view: &View<D>, request: &RangeRequest) -> Result<LongRange<D>, ReadError> {
+    pub(crate) fn measure(view: &View, request: &RangeRequest) -> Result<LongRange, ReadError> {
         let context = view.context();
         let mut measured = LongRange {
             options: Options::of(&context, request)?,
@@ -207,7 +207,7 @@ impl<D: Disk> LongRange<D> {
         RangeReply { revision: self.view.revision(), kvs: Vec::new(), more: self.more, count: self.count }
     }
 
-    fn measure_keys(&mut self, context: &ReadContext<'_, D::File>) -> Result<(), Fault> {
+    fn measure_keys(&mut self, context: &ReadContext<'_>) -> Result<(), Fault> {
         let LongRange { request, options, .. } = &*self;
         let limit = if options.limit == 0 { usize::MAX } else { options.limit };
         let (mut returned, mut bytes, mut largest) = (0, 0, 0);
@@ -231,7 +231,7 @@ impl<D: Disk> LongRange<D> {
         Ok(())
     }
 
-    fn measure_sorted(&mut self, context: &ReadContext<'_, D::File>) -> Result<(), Fault> {
+    fn measure_sorted(&mut self, context: &ReadContext<'_>) -> Result<(), Fault> {
         let LongRange { request, options, .. } = &*self;
         let limit = options.limit;
         let mut hits: Vec<Sorted> = Vec::with_capacity(sorted_max(context, request, options));
@@ -272,12 +272,7 @@ impl<D: Disk> LongRange<D> {
     }
 
     /// Writes KeyValues until the piece has about `bytes`. Returns true if none are left.
-    fn write_kvs(
-        &mut self,
-        context: &ReadContext<'_, D::File>,
-        bytes: usize,
-        piece: &mut Vec<u8>,
-    ) -> Result<bool, Fault> {
+    fn write_kvs(&mut self, context: &ReadContext<'_>, bytes: usize, piece: &mut Vec<u8>) -> Result<bool, Fault> {
         let (mut left, last_key) = match &mut self.rest {
             Rest::Keys(left, last_key) => (*left, last_key.take()),
             Rest::Sorted(_) => {
@@ -329,7 +324,7 @@ impl<D: Disk> LongRange<D> {
     }
 
     /// Prepares to read the records for the next `bytes` of a response with values.
-    fn prefetch_sorted(&self, context: &ReadContext<'_, D::File>, bytes: usize) {
+    fn prefetch_sorted(&self, context: &ReadContext<'_>, bytes: usize) {
         let (Rest::Sorted(hits), false) = (&self.rest, self.request.keys_only) else { return };
         let (hits, mut length) = (hits.as_slice(), 0);
         let last = hits.iter().position(|hit| {
@@ -340,12 +335,12 @@ impl<D: Disk> LongRange<D> {
         context.log.prefetch(next.iter().map(|hit| (hit.location, hit.revision)));
     }
 
-    fn next_sorted_kv(&mut self, context: &ReadContext<'_, D::File>) -> Result<Option<Bytes>, Fault> {
+    fn next_sorted_kv(&mut self, context: &ReadContext<'_>) -> Result<Option<Bytes>, Fault> {
         let Rest::Sorted(hits) = &mut self.rest else { return Ok(None) };
         hits.next().map(|hit| self.sorted_kv(context, &hit)).transpose()
     }
 
-    fn sorted_kv(&self, context: &ReadContext<'_, D::File>, hit: &Sorted) -> Result<Bytes, Fault> {
+    fn sorted_kv(&self, context: &ReadContext<'_>, hit: &Sorted) -> Result<Bytes, Fault> {
         if let Some(kv) = self.kept.get(&hit.revision) {
             return Ok(kv.clone());
         }
@@ -362,14 +357,14 @@ impl<D: Disk> LongRange<D> {
 }
 
 /// The maximum number of keys held while sorting a range.
-fn sorted_max<F>(context: &ReadContext<'_, F>, request: &RangeRequest, options: &Options) -> usize {
+fn sorted_max(context: &ReadContext<'_>, request: &RangeRequest, options: &Options) -> usize {
     // Deleted keys are still in the tree, so this also bounds reads at past revisions.
     let keys = context.keys.count(keys_of(request));
     if options.limit == 0 { keys } else { keys.min(options.limit.saturating_add(1).saturating_mul(2)) }
 }
 
 /// The memory for the KeyValues that a sorted response keeps. With a limit, most of them would not be returned.
-fn kept_bytes_max<F>(context: &ReadContext<'_, F>, request: &RangeRequest, options: &Options) -> usize {
+fn kept_bytes_max(context: &ReadContext<'_>, request: &RangeRequest, options: &Options) -> usize {
     if !request.keys_only || options.target == SortTarget::Value || options.limits_after_sort() {
         return 0;
     }
@@ -377,7 +372,7 @@ fn kept_bytes_max<F>(context: &ReadContext<'_, F>, request: &RangeRequest, optio
 }
 
 /// A stable sort: ties stay in key order, even in a descending response.
-fn sort<F: DiskFile>(context: &ReadContext<'_, F>, options: &Options, hits: &mut [Sorted]) -> Result<(), Fault> {
+fn sort(context: &ReadContext<'_>, options: &Options, hits: &mut [Sorted]) -> Result<(), Fault> {
     let by_number = |hits: &mut [Sorted]| hits.sort_by_key(|hit| if options.descending { !hit.by } else { hit.by });
     if options.target != SortTarget::Value {
         by_number(hits);

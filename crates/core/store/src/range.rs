@@ -62,7 +62,7 @@ pub(crate) struct Options {
 
 impl Options {
     /// Refuses a compacted or future revision.
-    pub(crate) fn of<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> Result<Options, Refusal> {
+    pub(crate) fn of(context: &ReadContext<'_>, request: &RangeRequest) -> Result<Options, Refusal> {
         let at = read_revision(context, request)?;
         let target = SortTarget::try_from(request.sort_target).unwrap_or(SortTarget::Key);
         let order = SortOrder::try_from(request.sort_order).unwrap_or(SortOrder::None);
@@ -82,10 +82,7 @@ impl Options {
 }
 
 /// Executes a validated range request.
-pub(crate) fn range<F: DiskFile>(
-    context: &ReadContext<'_, F>,
-    request: &RangeRequest,
-) -> Result<RangeReply, ReadError> {
+pub(crate) fn range(context: &ReadContext<'_>, request: &RangeRequest) -> Result<RangeReply, ReadError> {
     let Some((hits, summary)) = select(context, request, usize::MAX)? else {
         unreachable!("no response exceeds usize::MAX")
     };
@@ -97,8 +94,8 @@ pub(crate) fn range<F: DiskFile>(
 }
 
 /// Like [`range`], for a command. See [`ReadContext::kv_or_unread`].
-pub(crate) fn range_or_unread<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+pub(crate) fn range_or_unread(
+    context: &ReadContext<'_>,
     request: &RangeRequest,
     unread: &mut Vec<Version>,
 ) -> Result<RangeReply, ReadError> {
@@ -111,8 +108,8 @@ pub(crate) fn range_or_unread<F: DiskFile>(
 
 /// Executes a range request on a view, and encodes the response in one allocation. `None` if the response, or the
 /// candidates for it, exceed about `bytes_max`.
-pub(crate) fn encoded_within<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+pub(crate) fn encoded_within(
+    context: &ReadContext<'_>,
     request: &RangeRequest,
     header: &Header,
     bytes_max: usize,
@@ -138,8 +135,8 @@ pub(crate) fn put_trailer(more: bool, count: i64, out: &mut Vec<u8>) {
 }
 
 /// The keys of the response in order, and the rest of it. `None` if the candidates exceed about `bytes_max`.
-fn select<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+fn select(
+    context: &ReadContext<'_>,
     request: &RangeRequest,
     bytes_max: usize,
 ) -> Result<Option<(Vec<Hit>, RangeReply)>, ReadError> {
@@ -169,7 +166,7 @@ fn select<F: DiskFile>(
 }
 
 /// The revision to read at.
-fn read_revision<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> Result<i64, Refusal> {
+fn read_revision(context: &ReadContext<'_>, request: &RangeRequest) -> Result<i64, Refusal> {
     match request.revision {
         at if at > context.revision => Err(Refusal::FutureRev),
         at if at <= 0 => Ok(context.revision),
@@ -180,8 +177,8 @@ fn read_revision<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> Res
 
 /// Returns keys in key order, starting at `from`, up to `keys_max` or `bytes_max`, and the key to continue at. Ignores
 /// the request's sort order, filters and limit.
-pub(crate) fn part<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+pub(crate) fn part(
+    context: &ReadContext<'_>,
     request: &RangeRequest,
     from: &[u8],
     keys_max: usize,
@@ -215,7 +212,7 @@ pub(crate) fn part<F: DiskFile>(
 }
 
 /// How many keys of the range existed at main revision `at`.
-pub(crate) fn count<F: DiskFile>(context: &ReadContext<'_, F>, keys: KeyRange<'_>, at: i64) -> i64 {
+pub(crate) fn count(context: &ReadContext<'_>, keys: KeyRange<'_>, at: i64) -> i64 {
     if at >= context.revision {
         return context.keys.count_live(keys) as i64;
     }
@@ -253,8 +250,8 @@ pub(crate) struct Walked {
 }
 
 /// Calls `found` for each fetched key in walk order, and only counts the rest. `None` if `found` breaks.
-pub(crate) fn walk<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+pub(crate) fn walk(
+    context: &ReadContext<'_>,
     request: &RangeRequest,
     options: &Options,
     mut found: impl FnMut(&[u8], Version) -> Result<ControlFlow<()>, Fault>,
@@ -298,8 +295,8 @@ pub(crate) fn scan<'a>(tree: &'a Keys, keys: KeyRange<'a>, request: &RangeReques
 }
 
 /// The candidates for the response. `None` if they exceed about `bytes_max`.
-fn collect<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+fn collect(
+    context: &ReadContext<'_>,
     request: &RangeRequest,
     options: &Options,
     bytes_max: usize,
@@ -328,8 +325,8 @@ fn collect<F: DiskFile>(
 
 /// A key without its value and lease, as in etcd 3.7. The newest version needs no read, nor does a
 /// large and recent one.
-pub(crate) fn bare<'a, F: DiskFile>(
-    context: &ReadContext<'_, F>,
+pub(crate) fn bare<'a>(
+    context: &ReadContext<'_>,
     key: &'a [u8],
     mut version: Version,
 ) -> Result<KeyValueRef<'a>, Fault> {
@@ -350,11 +347,7 @@ fn filters(request: &RangeRequest) -> bool {
 }
 
 /// Whether a version is within the request's bounds.
-pub(crate) fn passes<F: DiskFile>(
-    context: &ReadContext<'_, F>,
-    request: &RangeRequest,
-    version: &mut Version,
-) -> Result<bool, Fault> {
+pub(crate) fn passes(context: &ReadContext<'_>, request: &RangeRequest, version: &mut Version) -> Result<bool, Fault> {
     let within = |number: i64, (min, max)| (min == 0 || number >= min) && (max == 0 || number <= max);
     let created = (request.min_create_revision, request.max_create_revision);
     Ok(within(version.modified.main, (request.min_mod_revision, request.max_mod_revision))
@@ -362,11 +355,7 @@ pub(crate) fn passes<F: DiskFile>(
 }
 
 /// The number by which a version is sorted, for a target other than the value.
-pub(crate) fn sort_number<F: DiskFile>(
-    context: &ReadContext<'_, F>,
-    target: SortTarget,
-    version: &mut Version,
-) -> Result<i64, Fault> {
+pub(crate) fn sort_number(context: &ReadContext<'_>, target: SortTarget, version: &mut Version) -> Result<i64, Fault> {
     Ok(match target {
         SortTarget::Version => context.numbers(version)?.version,
         SortTarget::Create => context.numbers(version)?.created,
@@ -376,7 +365,7 @@ pub(crate) fn sort_number<F: DiskFile>(
 
 /// Sorts by a target other than the key. Ties stay in key order, even when descending. etcd does the same for small
 /// results, for which its sort is stable.
-fn sort<F: DiskFile>(context: &ReadContext<'_, F>, hits: &mut Vec<Hit>, options: &Options) -> Result<(), Fault> {
+fn sort(context: &ReadContext<'_>, hits: &mut Vec<Hit>, options: &Options) -> Result<(), Fault> {
     if options.descending {
         hits.reverse();
     }

@@ -22,9 +22,9 @@ const BYTES_PER_STEP: usize = 1 << 10;
 
 /// The keys and records visible at one point in time.
 #[derive(Debug)]
-pub(crate) struct ReadContext<'a, F> {
+pub(crate) struct ReadContext<'a> {
     pub(crate) keys: &'a Keys,
-    pub(crate) log: &'a Log<F>,
+    pub(crate) log: &'a Log,
     /// Changes that are not in the log yet.
     pub(crate) batch: Option<&'a Batch>,
     /// The cache for counts at old revisions. Applying an entry does not use it, and so never waits for its lock.
@@ -35,22 +35,16 @@ pub(crate) struct ReadContext<'a, F> {
 }
 
 /// A [`ReadContext`] that owns its keys and log, for long-running reads. Creating one takes constant time.
-#[derive(Debug)]
-pub(crate) struct OwnedReadContext<F> {
+#[derive(Debug, Clone)]
+pub(crate) struct OwnedReadContext {
     keys: Keys,
-    pub(crate) log: Log<F>,
+    pub(crate) log: Log,
     revision: i64,
     pub(crate) compacted: i64,
 }
 
-impl<F> Clone for OwnedReadContext<F> {
-    fn clone(&self) -> OwnedReadContext<F> {
-        OwnedReadContext { keys: self.keys.clone(), log: self.log.clone(), ..*self }
-    }
-}
-
-impl<F> OwnedReadContext<F> {
-    pub(crate) fn new(state: &State, log: &Log<F>) -> OwnedReadContext<F> {
+impl OwnedReadContext {
+    pub(crate) fn new(state: &State, log: &Log) -> OwnedReadContext {
         OwnedReadContext {
             keys: state.keys.clone(),
             log: log.clone(),
@@ -60,12 +54,12 @@ impl<F> OwnedReadContext<F> {
     }
 
     /// A copy with an equal or lower compacted revision.
-    pub(crate) fn compacted_to(&self, compacted: i64) -> OwnedReadContext<F> {
+    pub(crate) fn compacted_to(&self, compacted: i64) -> OwnedReadContext {
         assert!(compacted <= self.compacted, "the compacted revision can only be lowered");
         OwnedReadContext { compacted, ..self.clone() }
     }
 
-    pub(crate) fn borrowed(&self) -> ReadContext<'_, F> {
+    pub(crate) fn borrowed(&self) -> ReadContext<'_> {
         ReadContext {
             keys: &self.keys,
             log: &self.log,
@@ -116,15 +110,15 @@ pub(crate) fn known_lease(head: &Head) -> Option<LeaseId> {
     (head.lease != NO_LEASE || !is_leased(head.location)).then_some(head.lease)
 }
 
-impl<'a, F> ReadContext<'a, F> {
+impl<'a> ReadContext<'a> {
     /// The context of a state whose changes are all in `log`.
-    pub(crate) fn new(state: &'a State, log: &'a Log<F>) -> ReadContext<'a, F> {
+    pub(crate) fn new(state: &'a State, log: &'a Log) -> ReadContext<'a> {
         let State { ref keys, ref counts, revision, compacted, .. } = *state;
         ReadContext { keys, log, batch: None, counts: Some(counts), revision, compacted }
     }
 }
 
-impl<F: DiskFile> ReadContext<'_, F> {
+impl ReadContext<'_> {
     /// The record of `revision`, written at `location`.
     pub(crate) fn record(&self, location: Location, revision: Revision) -> Result<Record, Fault> {
         match self.batch.and_then(|batch| batch.record(location)) {

@@ -64,7 +64,7 @@ impl CompactionFilter {
     }
 
     /// Whether this change survives a compaction to `compacted`.
-    pub(crate) fn survives<F: DiskFile>(&mut self, context: &ReadContext<'_, F>, change: &Change<'_>) -> bool {
+    pub(crate) fn survives(&mut self, context: &ReadContext<'_>, change: &Change<'_>) -> bool {
         let main = change.revision.main;
         main > self.compacted
             || ((!change.tombstone || main == self.compacted)
@@ -72,12 +72,7 @@ impl CompactionFilter {
     }
 
     /// Whether this is the newest change of its key as of `compacted`.
-    pub(crate) fn is_newest<F: DiskFile>(
-        &mut self,
-        context: &ReadContext<'_, F>,
-        key: &[u8],
-        revision: Revision,
-    ) -> bool {
+    pub(crate) fn is_newest(&mut self, context: &ReadContext<'_>, key: &[u8], revision: Revision) -> bool {
         if let Some(newest) = self.cache.get(key) {
             return *newest == Some(revision);
         }
@@ -95,8 +90,8 @@ impl CompactionFilter {
 
 /// The changes that survive a compaction, found without reading: one bit for each record of a log.
 #[derive(Debug)]
-pub(crate) struct Survivors<F> {
-    log: Log<F>,
+pub(crate) struct Survivors {
+    log: Log,
     compacted: i64,
     /// By the position of the segment and the number of the record. Only those up to `compacted` are set.
     bits: Vec<Vec<u64>>,
@@ -104,9 +99,9 @@ pub(crate) struct Survivors<F> {
     keyless: Vec<Revision>,
 }
 
-impl<F: DiskFile> Survivors<F> {
+impl Survivors {
     /// Takes time linear in the number of keys.
-    pub(crate) fn new(context: &ReadContext<'_, F>) -> Survivors<F> {
+    pub(crate) fn new(context: &ReadContext<'_>) -> Survivors {
         let ReadContext { keys, log, compacted, .. } = *context;
         let mut bits: Vec<Vec<u64>> = log.all().map(|segment| vec![0; segment.index.len().div_ceil(64)]).collect();
         let mut scan = keys.scan(KeyRange::ALL).live_at(compacted - 1);
@@ -157,14 +152,14 @@ impl<F: DiskFile> Survivors<F> {
 
 /// Rows in revision order, from [`View::records`](crate::View::records). Later changes do not affect the iterator.
 #[derive(Debug)]
-pub struct Records<D: Disk> {
-    survivors: Arc<Survivors<D::File>>,
-    walk: Walk<D::File>,
+pub struct Records {
+    survivors: Arc<Survivors>,
+    walk: Walk,
     has_failed: bool,
 }
 
-impl<D: Disk> Records<D> {
-    pub(crate) fn new(survivors: Arc<Survivors<D::File>>) -> Records<D> {
+impl Records {
+    pub(crate) fn new(survivors: Arc<Survivors>) -> Records {
         Records { walk: survivors.log.walk_in(0, READ_BYTES), survivors, has_failed: false }
     }
 }
@@ -179,7 +174,7 @@ pub(crate) fn row_of(record: log::Record) -> Record {
     Record { revision, tombstone, key, kv }
 }
 
-impl<D: Disk> Iterator for Records<D> {
+impl Iterator for Records {
     type Item = Result<Record, Fault>;
 
     fn next(&mut self) -> Option<Result<Record, Fault>> {

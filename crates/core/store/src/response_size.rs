@@ -21,7 +21,7 @@ use crate::view::View;
 /// Bytes of a KeyValue without key and value.
 const NUMBERS_BYTES: usize = 40;
 
-impl<D: Disk> View<D> {
+impl View {
     /// The memory that [`View::long_range`] needs to sort a range by something other than the key, in bytes.
     pub fn sorted_bytes(&self, request: &RangeRequest) -> usize {
         sorted_bytes(&self.context(), request)

@@ -34,13 +34,13 @@ pub struct RestoredCluster {
     pub removed_users: Vec<(String, String)>,
 }
 
-impl<D: Disk> Store<D> {
+impl Store {
     /// Replaces all state with a backup, for an initial member of a new cluster. The backup may be an image from etcd
     /// 3.4 or later. Durable when this returns.
     ///
     /// # Errors
     /// [`Fault::Image`] if the image is invalid. The store is then unchanged.
-    pub fn restore<S: ReadAt>(&mut self, image: S, cluster: &RestoredCluster) -> Result<(), Fault> {
+    pub fn restore(&mut self, image: &dyn ReadAt, cluster: &RestoredCluster) -> Result<(), Fault> {
         let reader = Reader::open_backup(image)?.raised_by(cluster.bump);
         self.replace(reader, |mut metadata, sum| {
             for (user, record) in &cluster.removed_users {

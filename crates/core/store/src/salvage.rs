@@ -66,7 +66,7 @@ pub struct Missing {
 ///
 /// # Errors
 /// If a file cannot be read, or the logs contradict each other.
-pub fn survey<D: Disk>(copies: &Copies<D>, limit: Option<Point>) -> Result<Survey, Error> {
+pub fn survey(copies: &Copies, limit: Option<Point>) -> Result<Survey, Error> {
     let mut merge = Merge::new(copies, i64::MAX)?;
     let (mut complete, mut last_batch, mut terms) = (Point::START, Point::START, BTreeMap::new());
     while merge.next_point().is_some() {
@@ -88,7 +88,7 @@ pub fn survey<D: Disk>(copies: &Copies<D>, limit: Option<Point>) -> Result<Surve
 ///
 /// # Errors
 /// As [`survey`], or if the store cannot be written.
-pub fn fill<D: Disk>(store: &mut Store<D>, copies: &Copies<D>, until: Point) -> Result<Missing, Error> {
+pub fn fill(store: &mut Store, copies: &Copies, until: Point) -> Result<Missing, Error> {
     let mut merge = Merge::new(copies, until.revision())?;
     let (mut installer, mut leased) = (Installer::new(&store.writer)?, BTreeMap::new());
     while merge.next_point().is_some_and(|next| next <= until) {

@@ -6,8 +6,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use disk::Disk;
 use disk::segment::BODY_BYTES_MAX;
+use disk::{Disk, DiskFile};
 use proto::raftpb::ConfState;
 
 use crate::chain::{self, Chain, Link};
@@ -26,22 +26,22 @@ use crate::view::View;
 const CHEAP_FRAME_BYTES: u64 = 256;
 
 /// The replicated state and its revision log.
-pub struct Store<D: Disk> {
+pub struct Store {
     pub(crate) settings: Settings,
-    pub(crate) writer: Writer<D>,
+    pub(crate) writer: Writer,
     pub(crate) state: State,
     pub(crate) stats: Stats,
-    pub(crate) reclaimer: Reclaimer<D>,
+    pub(crate) reclaimer: Reclaimer,
 }
 
-impl<D: Disk> Store<D> {
+impl Store {
     /// Whether there is a store in the directory.
-    pub fn exists(disk: &D, dir: &str) -> Result<bool, Fault> {
+    pub fn exists(disk: &dyn Disk, dir: &str) -> Result<bool, Fault> {
         storage::exists(disk, dir)
     }
 
     /// Creates an empty store at revision 1, with no entry applied. It is durable when this returns.
-    pub fn create(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
+    pub fn create(disk: &dyn Disk, dir: &str, settings: Settings) -> Result<Store, Fault> {
         let mut state = State::new();
         state.chain = Chain::of(&state.roster, &state.alarms, chain::GENESIS, 0, 0);
         let writer = Writer::create(layout(disk, dir, &settings), &state)?;
@@ -50,7 +50,7 @@ impl<D: Disk> Store<D> {
 
     /// Opens the store in a directory. A tail torn by a crash is truncated. The store is then at an earlier entry, but
     /// never before the last one that [`Store::sync`] returned.
-    pub fn open(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
+    pub fn open(disk: &dyn Disk, dir: &str, settings: Settings) -> Result<Store, Fault> {
         let Opened { writer, mut state, replayed_bytes, is_index_discarded, torn_bytes } =
             storage::open(layout(disk, dir, &settings), settings.reads_index)?;
         state.sample_link();
@@ -58,7 +58,7 @@ impl<D: Disk> Store<D> {
         Ok(Store { stats, ..Store::new(settings, writer, state) })
     }
 
-    fn new(settings: Settings, writer: Writer<D>, state: State) -> Store<D> {
+    fn new(settings: Settings, writer: Writer, state: State) -> Store {
         let reclaimer = Reclaimer::new(state.compacted);
         Store { settings, writer, state, stats: Stats::default(), reclaimer }
     }
@@ -97,12 +97,12 @@ impl<D: Disk> Store<D> {
 
     /// Prepares a sync on another thread, so that applying need not wait. Returns the file to sync, the last entry that
     /// the sync makes durable, and the length to pass to [`Store::record_synced`]. Older files are already durable.
-    pub fn begin_sync(&mut self) -> Result<(Arc<D::File>, Index, u64), Fault> {
+    pub fn begin_sync(&mut self) -> Result<(Arc<dyn DiskFile>, Index, u64), Fault> {
         self.writer.begin_sync()
     }
 
     /// Records a completed sync, given the values from [`Store::begin_sync`].
-    pub fn record_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
+    pub fn record_synced(&mut self, file: &Arc<dyn DiskFile>, index: Index, len: u64) {
         self.writer.record_synced(file, index, len);
     }
 
@@ -117,7 +117,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// An immutable view of the current state.
-    pub fn view(&self) -> View<D> {
+    pub fn view(&self) -> View {
         View::new(
             self.state.clone(),
             self.writer.log().clone(),
@@ -130,9 +130,9 @@ impl<D: Disk> Store<D> {
 
     /// Replaces all state with the image of a snapshot taken at `index` and `term` (a bbolt database, as etcd sends
     /// it). Durable when this returns. A [`Fault::Image`] leaves the store unchanged.
-    pub fn install<S: bolt::ReadAt>(
+    pub fn install(
         &mut self,
-        image: S,
+        image: &dyn bolt::ReadAt,
         index: Index,
         term: Term,
         conf_state: ConfState,
@@ -142,9 +142,9 @@ impl<D: Disk> Store<D> {
 
     /// [`Store::install`] with the v2 store that was sent with the image. etcd 3.5 keeps the true membership
     /// there.
-    pub fn install_with<S: bolt::ReadAt>(
+    pub fn install_with(
         &mut self,
-        image: S,
+        image: &dyn bolt::ReadAt,
         index: Index,
         term: Term,
         conf_state: ConfState,
@@ -160,9 +160,9 @@ impl<D: Disk> Store<D> {
 
     /// Replaces everything with the rows of an image and the state that `build_state` returns. `build_state` gets the
     /// image's metadata and the hash chain contribution of its rows. If it fails, the store is unchanged.
-    pub(crate) fn replace<S: bolt::ReadAt>(
+    pub(crate) fn replace(
         &mut self,
-        reader: snapshot::Reader<S>,
+        reader: snapshot::Reader<'_>,
         build_state: impl FnOnce(snapshot::Metadata, u64) -> Result<(State, Chain), Fault>,
     ) -> Result<(), Fault> {
         self.writer.abort_background();
@@ -207,12 +207,12 @@ impl<D: Disk> Store<D> {
     }
 
     /// Begins a step of [`Store::sweep`]. The earlier step must be finished. The store may be used while the step runs.
-    pub fn begin_sweep(&mut self) -> Result<SweepStep<D>, Fault> {
+    pub fn begin_sweep(&mut self) -> Result<SweepStep, Fault> {
         self.reclaimer.begin(&mut self.writer, &self.state)
     }
 
     /// Finishes a step, after [`SweepStep::run`].
-    pub fn finish_sweep(&mut self, step: SweepStep<D>) -> Result<u64, Fault> {
+    pub fn finish_sweep(&mut self, step: SweepStep) -> Result<u64, Fault> {
         self.reclaimer.finish(step, &mut self.writer, &mut self.state, &mut self.stats)
     }
 
@@ -224,7 +224,7 @@ impl<D: Disk> Store<D> {
 
     /// Starts a new index file if one is due, and makes all applied entries durable for it. Call it periodically. The
     /// writer needs nothing from the store, so any thread can run it. Drop an earlier one first.
-    pub fn begin_index(&mut self) -> Result<Option<IndexWriter<D>>, Fault> {
+    pub fn begin_index(&mut self) -> Result<Option<IndexWriter>, Fault> {
         IndexWriter::begin(&mut self.writer, &self.state)
     }
 
@@ -277,18 +277,18 @@ impl<D: Disk> Store<D> {
     }
 }
 
-impl<D: Disk> fmt::Debug for Store<D> {
+impl fmt::Debug for Store {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let State { applied, term, revision, compacted, .. } = self.state;
         write!(formatter, "Store {{ applied: {applied}, term: {term}, revision: {revision}, compacted: {compacted} }}")
     }
 }
 
-fn layout<D: Disk>(disk: D, dir: &str, settings: &Settings) -> Layout<D> {
+fn layout(disk: &dyn Disk, dir: &str, settings: &Settings) -> Layout {
     assert!(
         settings.frame_bytes as u64 <= BODY_BYTES_MAX / 2,
         "a frame that is not full must have space for one more item"
     );
     let Settings { segment_bytes, frame_bytes, resident_bytes, sweep_reserve_bytes, .. } = *settings;
-    Layout { disk, dir: dir.to_owned(), segment_bytes, frame_bytes, resident_bytes, sweep_reserve_bytes }
+    Layout { disk: disk.shared(), dir: dir.to_owned(), segment_bytes, frame_bytes, resident_bytes, sweep_reserve_bytes }
 }

@@ -47,7 +47,7 @@ impl Operation<'_> {
 
 impl<'a> Plan<'a> {
     /// Evaluates the compares of a txn and of those nested in the branches taken.
-    pub(crate) fn new<F: DiskFile>(context: &ReadContext<'_, F>, request: &'a TxnRequest) -> Result<Plan<'a>, Fault> {
+    pub(crate) fn new(context: &ReadContext<'_>, request: &'a TxnRequest) -> Result<Plan<'a>, Fault> {
         let mut succeeded = true;
         for guard in &request.compare {
             succeeded = succeeded && holds(context, guard)?;
@@ -68,7 +68,7 @@ impl<'a> Plan<'a> {
 
     /// Validates the operations of the selected branches in order, depth first. The first invalid one determines the
     /// refusal.
-    pub(crate) fn check<F: DiskFile>(&self, context: &ReadContext<'_, F>, leases: &Leases) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, context: &ReadContext<'_>, leases: &Leases) -> Result<(), Refusal> {
         self.operations.iter().try_for_each(|operation| match operation {
             Operation::Put(request) => check_put(context, leases, request),
             Operation::Range(request) => check_range(context, request),
@@ -88,10 +88,7 @@ impl<'a> Plan<'a> {
 }
 
 /// Executes a read-only txn.
-pub(crate) fn read_only<F: DiskFile>(
-    context: &ReadContext<'_, F>,
-    request: &TxnRequest,
-) -> Result<TxnReply, ReadError> {
+pub(crate) fn read_only(context: &ReadContext<'_>, request: &TxnRequest) -> Result<TxnReply, ReadError> {
     let plan = Plan::new(context, request)?;
     plan.check(context, &Leases::default())?;
     let mut responses = Vec::with_capacity(plan.operations.len());
@@ -105,11 +102,7 @@ pub(crate) fn read_only<F: DiskFile>(
 }
 
 /// Validates a put, alone or inside a txn. The lease is checked before the key.
-pub(crate) fn check_put<F: DiskFile>(
-    context: &ReadContext<'_, F>,
-    leases: &Leases,
-    request: &PutRequest,
-) -> Result<(), Refusal> {
+pub(crate) fn check_put(context: &ReadContext<'_>, leases: &Leases, request: &PutRequest) -> Result<(), Refusal> {
     check_lease(leases, request)?;
     check_key_exists(context, request)
 }
@@ -122,7 +115,7 @@ fn check_lease(leases: &Leases, request: &PutRequest) -> Result<(), Refusal> {
 }
 
 /// With `ignore_value` or `ignore_lease`, the key must exist.
-fn check_key_exists<F: DiskFile>(context: &ReadContext<'_, F>, request: &PutRequest) -> Result<(), Refusal> {
+fn check_key_exists(context: &ReadContext<'_>, request: &PutRequest) -> Result<(), Refusal> {
     if !request.ignore_value && !request.ignore_lease {
         return Ok(());
     }
@@ -133,7 +126,7 @@ fn check_key_exists<F: DiskFile>(context: &ReadContext<'_, F>, request: &PutRequ
 }
 
 /// etcd's rule inside a txn: only 0 means the current revision, so a negative revision is refused after any compaction.
-fn check_range<F: DiskFile>(context: &ReadContext<'_, F>, request: &RangeRequest) -> Result<(), Refusal> {
+fn check_range(context: &ReadContext<'_>, request: &RangeRequest) -> Result<(), Refusal> {
     match request.revision {
         0 => Ok(()),
         revision if revision > context.revision => Err(Refusal::FutureRev),
@@ -143,7 +136,7 @@ fn check_range<F: DiskFile>(context: &ReadContext<'_, F>, request: &RangeRequest
 }
 
 /// Whether a compare holds for every key of its range, or for the missing key if there is none.
-fn holds<F: DiskFile>(context: &ReadContext<'_, F>, compare: &Compare) -> Result<bool, Fault> {
+fn holds(context: &ReadContext<'_>, compare: &Compare) -> Result<bool, Fault> {
     let keys = KeyRange::from_wire(&compare.key, &compare.range_end);
     if let KeyRange::One(key) = keys {
         return match context.keys.get(key) {
@@ -171,7 +164,7 @@ fn holds_for_missing(compare: &Compare) -> bool {
     }
 }
 
-fn holds_for<F: DiskFile>(context: &ReadContext<'_, F>, compare: &Compare, head: &Head) -> Result<bool, Fault> {
+fn holds_for(context: &ReadContext<'_>, compare: &Compare, head: &Head) -> Result<bool, Fault> {
     let number = match CompareTarget::try_from(compare.target) {
         Ok(CompareTarget::Version) => head.version,
         Ok(CompareTarget::Create) => head.created,

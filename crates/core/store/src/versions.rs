@@ -16,8 +16,8 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 
 /// Calls `visit` for each key of `scan` that existed at main revision `at`, until it breaks. The caller expects to need
 /// about `expected` keys.
-pub(crate) fn each_version<F: DiskFile>(
-    context: &ReadContext<'_, F>,
+pub(crate) fn each_version(
+    context: &ReadContext<'_>,
     mut scan: Scan<'_>,
     at: i64,
     expected: usize,

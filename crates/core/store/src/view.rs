@@ -39,26 +39,26 @@ use crate::storage::Scrub;
 use crate::{admit, legacy, range, txn};
 
 /// A planned image of a view, with a known size. Holds the view.
-pub struct ImagePlan<D: Disk> {
-    view: View<D>,
-    survivors: Arc<Survivors<D::File>>,
+pub struct ImagePlan {
+    view: View,
+    survivors: Arc<Survivors>,
     plan: snapshot::Plan,
 }
 
-impl<D: Disk> fmt::Debug for ImagePlan<D> {
+impl fmt::Debug for ImagePlan {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "ImagePlan {{ view: {:?}, size_bytes: {} }}", self.view, self.size_bytes())
     }
 }
 
-impl<D: Disk> ImagePlan<D> {
+impl ImagePlan {
     /// Bytes of the image.
     pub fn size_bytes(&self) -> u64 {
         self.plan.size_bytes()
     }
 
     /// The view that the image is made from.
-    pub fn view(&self) -> &View<D> {
+    pub fn view(&self) -> &View {
         &self.view
     }
 
@@ -73,19 +73,20 @@ impl<D: Disk> ImagePlan<D> {
 
     /// Writes the image from its first byte to its last.
     pub fn write(&self, sink: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> Result<(), snapshot::WriteError> {
-        self.plan.write(Records::<D>::new(self.survivors.clone()), sink)
+        self.plan.write(Records::new(self.survivors.clone()), sink)
     }
 }
 
 /// An immutable view of the store. Cloning increments one reference count.
-pub struct View<D: Disk> {
-    inner: Arc<Inner<D>>,
+#[derive(Clone)]
+pub struct View {
+    inner: Arc<Inner>,
 }
 
-struct Inner<D: Disk> {
+struct Inner {
     state: State,
-    log: Log<D::File>,
-    hashes: Hashes<D>,
+    log: Log,
+    hashes: Hashes,
     cluster_id: u64,
     member_id: MemberId,
     quota_bytes: Option<u64>,
@@ -93,38 +94,32 @@ struct Inner<D: Disk> {
     size_in_use_bytes: u64,
 }
 
-impl<D: Disk> Clone for View<D> {
-    fn clone(&self) -> View<D> {
-        View { inner: self.inner.clone() }
-    }
-}
-
-impl<D: Disk> fmt::Debug for View<D> {
+impl fmt::Debug for View {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let State { applied, term, revision, compacted, .. } = self.inner.state;
         write!(formatter, "View {{ applied: {applied}, term: {term}, revision: {revision}, compacted: {compacted} }}")
     }
 }
 
-impl<D: Disk> View<D> {
+impl View {
     pub(crate) fn new(
         state: State,
-        log: Log<D::File>,
-        hashes: Hashes<D>,
+        log: Log,
+        hashes: Hashes,
         settings: &Settings,
         size_bytes: u64,
         size_in_use_bytes: u64,
-    ) -> View<D> {
+    ) -> View {
         let Settings { cluster_id, member_id, quota_bytes, .. } = *settings;
         let inner = Inner { state, log, hashes, cluster_id, member_id, quota_bytes, size_bytes, size_in_use_bytes };
         View { inner: Arc::new(inner) }
     }
 
-    pub(crate) fn log(&self) -> &Log<D::File> {
+    pub(crate) fn log(&self) -> &Log {
         &self.inner.log
     }
 
-    pub(crate) fn context(&self) -> ReadContext<'_, D::File> {
+    pub(crate) fn context(&self) -> ReadContext<'_> {
         ReadContext::new(&self.inner.state, &self.inner.log)
     }
 
@@ -275,24 +270,24 @@ impl<D: Disk> View<D> {
 
     /// The events of the main revisions in `from..=upto`, ascending. Complete only if `from` is not below the compacted
     /// revision: the caller has checked that.
-    pub fn history(&self, from: i64, upto: i64) -> History<D> {
+    pub fn history(&self, from: i64, upto: i64) -> History {
         History::new(self.log(), from, upto.min(self.revision()))
     }
 
     /// The events of some keys from main revision `from` on, which is not below the compacted revision. It reads only
     /// their records, and has at most `changes_max` events, so it may end early ([`History::upto`]). `None` if the keys
     /// change too often for that.
-    pub fn history_of(&self, keys: KeyRange<'_>, from: i64, changes_max: usize) -> Option<History<D>> {
+    pub fn history_of(&self, keys: KeyRange<'_>, from: i64, changes_max: usize) -> Option<History> {
         History::of(&self.context(), keys, from, changes_max)
     }
 
     /// Like [`View::history`], but returns one event at a time, with its main revision, and can start within a revision.
-    pub fn events_from(&self, from: Revision) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<D> {
+    pub fn events_from(&self, from: Revision) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<> {
         history::events_from(self.log(), from)
     }
 
     /// The rows that etcd's key bucket would hold, in revision order, without compacted ones.
-    pub fn records(&self) -> Records<D> {
+    pub fn records(&self) -> Records {
         Records::new(Arc::new(Survivors::new(&self.context())))
     }
 
@@ -326,7 +321,7 @@ impl<D: Disk> View<D> {
     }
 
     /// Prepares an image of this view: etcd's database file. Takes time linear in the number of rows, and reads none.
-    pub fn image(&self) -> Result<ImagePlan<D>, Fault> {
+    pub fn image(&self) -> Result<ImagePlan, Fault> {
         let survivors = Arc::new(Survivors::new(&self.context()));
         let plan = snapshot::Plan::new(self.metadata(), survivors.sizes())?;
         Ok(ImagePlan { view: self.clone(), survivors, plan })
@@ -340,7 +335,7 @@ impl<D: Disk> View<D> {
 
     /// A check of the first sealed segment after the one that `last` has checked, if there is one. `last` is `None` for
     /// the first segment.
-    pub fn scrub(&self, last: Option<&Scrub<D>>) -> Option<Scrub<D>> {
+    pub fn scrub(&self, last: Option<&Scrub>) -> Option<Scrub> {
         Scrub::after(self.log(), last)
     }
 

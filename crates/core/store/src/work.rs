@@ -25,7 +25,7 @@ const USUAL_VALUE_WORK: usize = 4;
 /// The work of putting or deleting one key.
 const CHANGE_WORK: usize = 4;
 
-impl<D: Disk> View<D> {
+impl View {
     /// An upper bound for the work of a range request.
     pub fn range_work(&self, request: &RangeRequest) -> usize {
         self.range_work_with(request, VALUE_WORK)

@@ -28,9 +28,9 @@ const WARMED_OPERATIONS: usize = 16;
 
 /// The write transaction of one entry.
 #[derive(Debug)]
-pub(crate) struct Write<'a, F> {
+pub(crate) struct Write<'a> {
     state: &'a mut State,
-    log: &'a Log<F>,
+    log: &'a Log,
     batch: &'a mut Batch,
     stats: &'a mut Stats,
     /// The versions that the reply still lacks.
@@ -42,19 +42,19 @@ pub(crate) struct Write<'a, F> {
     before: Option<Keys>,
 }
 
-impl<'a, F: DiskFile> Write<'a, F> {
+impl<'a> Write<'a> {
     pub(crate) fn new(
         state: &'a mut State,
-        log: &'a Log<F>,
+        log: &'a Log,
         batch: &'a mut Batch,
         stats: &'a mut Stats,
         unread: &'a mut Vec<Version>,
-    ) -> Write<'a, F> {
+    ) -> Write<'a> {
         Write { state, log, batch, stats, unread, changes: 0, before: None }
     }
 
     /// The current state, including the changes so far.
-    pub(crate) fn context(&self) -> ReadContext<'_, F> {
+    pub(crate) fn context(&self) -> ReadContext<'_> {
         ReadContext {
             keys: &self.state.keys,
             log: self.log,
@@ -126,7 +126,7 @@ impl<'a, F: DiskFile> Write<'a, F> {
         self.for_reply(|context, unread| context.kv_or_unread(Version::new(head.modified, head.location), unread))
     }
 
-    fn for_reply<T>(&mut self, read: impl FnOnce(&ReadContext<'_, F>, &mut Vec<Version>) -> T) -> T {
+    fn for_reply<T>(&mut self, read: impl FnOnce(&ReadContext<'_>, &mut Vec<Version>) -> T) -> T {
         let mut unread = std::mem::take(self.unread);
         let result = read(&self.context(), &mut unread);
         *self.unread = unread;

@@ -147,7 +147,7 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
     Err(Error::Refused(refusal))
 }
 
-fn summary(Staged { identity, view, tail, damage, loss, .. }: &Staged<OsDisk>) -> Result<Summary, Error> {
+fn summary(Staged { identity, view, tail, damage, loss, .. }: &Staged) -> Result<Summary, Error> {
     let (first, end) = v2keys::Path::root().descendants();
     Ok(Summary {
         identity: (*identity).into(),

@@ -14,7 +14,7 @@ use crate::{Error, foreign};
 pub fn hash_kv(path: &Path, revision: i64, lock_timeout: LockTimeout) -> Result<HashKv, Error> {
     let hashed = match Location::of(path) {
         Location::Member(dir) => read_member(&dir, lock_timeout)?.store.view().hash_kv(revision),
-        Location::Image(file) => snapshot::hash_kv(open_image(&file, lock_timeout)?, revision),
+        Location::Image(file) => snapshot::hash_kv(&open_image(&file, lock_timeout)?, revision),
     };
     hashed.map_err(|error| match error {
         ReadError::Fault(fault) => foreign::explain(path, fault.into()),

@@ -1,6 +1,6 @@
 //! Tells data directories with different histories apart, before they are ranked or merged.
 
-use disk::{OsDisk, Overlay};
+use disk::{Disk, Overlay};
 use member::boot::dirs;
 use member::history::{Footprint, Relation, saved};
 use member::limits::LOG_SEGMENT_BYTES;
@@ -39,15 +39,15 @@ pub fn describe_shared(revision: Option<i64>) -> String {
 }
 
 /// Refuses sources of one cluster that have different histories. The merge reports what cannot be read, and other clusters.
-pub(crate) fn check_one_history(sources: &[Source<OsDisk>]) -> Result<(), Error> {
+pub(crate) fn check_one_history(sources: &[Source]) -> Result<(), Error> {
     if sources.len() < 2 {
         return Ok(());
     }
-    let read: Vec<_> = sources.iter().filter_map(|source| Some((source, footprint(&source.disk)?))).collect();
+    let read: Vec<_> = sources.iter().filter_map(|source| Some((source, footprint(&*source.disk)?))).collect();
     for (at, (one, footprint)) in read.iter().enumerate() {
         for (other, others) in &read[at + 1..] {
             if let Relation::Apart { shared } = footprint.relation(others)
-                && cluster_id(&one.disk).zip(cluster_id(&other.disk)).is_none_or(|(one, other)| one == other)
+                && cluster_id(&*one.disk).zip(cluster_id(&*other.disk)).is_none_or(|(one, other)| one == other)
             {
                 return Err(Error::Refused(format!(
                     "{} and {} have two histories, which cannot be merged. {}. Keep both, and give only the directories \
@@ -62,15 +62,15 @@ pub(crate) fn check_one_history(sources: &[Source<OsDisk>]) -> Result<(), Error>
     Ok(())
 }
 
-fn footprint(disk: &OsDisk) -> Option<Footprint> {
+fn footprint(disk: &dyn Disk) -> Option<Footprint> {
     let survey = Survey::of(disk, dirs::STORE).ok()?;
-    let log = Log::open(Overlay::new(disk.clone()), dirs::LOG, LOG_SEGMENT_BYTES).ok().map(|(_, recovered)| recovered);
+    let log = Log::open(&Overlay::new(disk), dirs::LOG, LOG_SEGMENT_BYTES).ok().map(|(_, recovered)| recovered);
     // Damage can hide a later roster.
     let roster = survey.damage.is_none().then_some(&*survey.roster);
     Some(Footprint::new(&survey.lineage.clone().continuing(saved::read(disk).as_ref()), roster, log.as_ref()))
 }
 
-fn cluster_id(disk: &OsDisk) -> Option<u64> {
+fn cluster_id(disk: &dyn Disk) -> Option<u64> {
     let mut id = None;
     let scanned = log::scan(disk, dirs::LOG, |scanned| {
         if let Scanned::Record(Record::Identity(identity)) = scanned {

@@ -126,20 +126,20 @@ pub(crate) fn open_for_etcd(dir: &Path, wal_dir: Option<&Path>) -> Result<OsDisk
 }
 
 /// A Quorate data directory that this process has locked.
-pub(crate) struct Locked<D: Disk> {
+pub(crate) struct Locked {
     /// Its store.
-    pub(crate) store: Store<D>,
+    pub(crate) store: Store,
     _owner: Option<AsOwner>,
     _locks: Vec<DirectoryLock>,
 }
 
 /// Opens the store of a Quorate data directory without modifying any file.
-pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<Overlay>, Error> {
-    lock_and_open(dir, lock_timeout, |disk| (Overlay::new(disk), None))
+pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked, Error> {
+    lock_and_open(dir, lock_timeout, |disk| (Overlay::new(&disk), None))
 }
 
 /// Opens the store of a Quorate data directory for writing, as its owner.
-pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<OsDisk>, Error> {
+pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked, Error> {
     store_links(dir).try_for_each(|part| links::check_link(dir, part))?;
     lock_and_open(dir, lock_timeout, |disk| (disk, AsOwner::of_member(dir, &["member", dirs::STORE], None)))
 }
@@ -153,12 +153,11 @@ fn lock_and_open<D: Disk>(
     dir: &Path,
     lock_timeout: LockTimeout,
     wrap: impl FnOnce(OsDisk) -> (D, Option<AsOwner>),
-) -> Result<Locked<D>, Error> {
+) -> Result<Locked, Error> {
     let (disk, _locks) = lock_store(dir, lock_timeout)?;
     repair::check_complete(&disk).map_err(|fault| Error::of_member(dir, fault))?;
     let (disk, _owner) = wrap(disk);
-    let store =
-        Store::open(disk.clone(), dirs::STORE, Settings::default()).map_err(|fault| Error::of_member(dir, fault))?;
+    let store = Store::open(&disk, dirs::STORE, Settings::default()).map_err(|fault| Error::of_member(dir, fault))?;
     repair::check_stopped_store(&disk, &store).map_err(|fault| Error::of_member(dir, fault))?;
     Ok(Locked { store, _owner, _locks })
 }
@@ -185,7 +184,7 @@ pub struct Defects {
 ///
 /// The write-ahead log may be a symlink, which copies of the data directory share. It is then locked separately, to
 /// detect a running member.
-pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked<Overlay>, Recovered, Defects), Error> {
+pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked, Recovered, Defects), Error> {
     let (disk, _locks) = lock_store(dir, lock_timeout)?;
     let log = dir.join(dirs::LOG);
     let _lock = match std::fs::read_link(&log) {
@@ -201,8 +200,8 @@ pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked
     }
     let open = || {
         repair::check_complete(&disk)?;
-        let store = Store::open(Overlay::new(disk.clone()), dirs::STORE, Settings::default())?;
-        let (_, recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, LOG_SEGMENT_BYTES)?;
+        let store = Store::open(&Overlay::new(&disk), dirs::STORE, Settings::default())?;
+        let (_, recovered) = Log::open(&Overlay::new(&disk), dirs::LOG, LOG_SEGMENT_BYTES)?;
         repair::check_stop(&disk, &recovered)?;
         Ok((store, recovered, None))
     };

@@ -13,7 +13,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use aws_lc_rs::digest::{Context, SHA256};
-use disk::{DirectoryLock, OsDisk};
+use disk::{DirectoryLock, Disk, OsDisk};
 use member::boot::dirs;
 use member::ids::Index;
 use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN};
@@ -92,7 +92,7 @@ pub fn salvage(dirs: &[PathBuf], output: &Path, allows_loss: bool, timeout: Lock
         fs::File::open(&parent).and_then(|dir| dir.sync_all()).map_err(Error::file("fsync", &parent))?;
     }
     let bump_revision = (!losses.is_empty() || !has_quorum).then(|| revision_max.abs_diff(revision) + BUMP_MARGIN);
-    let has_dropped = |source: &&Source<OsDisk>| matches!(member::log::dropped::pattern(&source.disk), Ok(Some(_)));
+    let has_dropped = |source: &&Source| matches!(member::log::dropped::pattern(&*source.disk), Ok(Some(_)));
     let with_dropped = sources.iter().filter(has_dropped).map(|source| source.name.clone()).collect();
     Ok(Salvaged { is_written, revision, applied: applied.0, keys, losses, has_quorum, bump_revision, with_dropped })
 }
@@ -110,7 +110,7 @@ fn check_free(output: &Path) -> Result<(), Error> {
 }
 
 /// Opens and locks a data directory, its directory `member` under any name, or a folder of damaged files.
-fn open(dir: &Path, locks: &mut Vec<(PathBuf, DirectoryLock)>, timeout: LockTimeout) -> Result<Source<OsDisk>, Error> {
+fn open(dir: &Path, locks: &mut Vec<(PathBuf, DirectoryLock)>, timeout: LockTimeout) -> Result<Source, Error> {
     let name = dir.display().to_string();
     let mut root = dir.canonicalize().map_err(Error::file("stat", dir))?;
     if root.is_dir() {
@@ -159,11 +159,11 @@ fn open(dir: &Path, locks: &mut Vec<(PathBuf, DirectoryLock)>, timeout: LockTime
             }
         }
     }
-    Ok(Source { name, disk, is_set_aside })
+    Ok(Source { name, disk: disk.shared(), is_set_aside })
 }
 
 /// Writes an image and its hash, durably. It has password hashes, so only its owner may read it.
-fn write(view: &View<OsDisk>, path: &Path) -> Result<Backup, Error> {
+fn write(view: &View, path: &Path) -> Result<Backup, Error> {
     let created = fs::OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path);
     let (mut file, mut hash) = (created.map_err(Error::file("open", path))?, Context::new(&SHA256));
     let written = view.image()?.write(&mut |bytes| {

@@ -38,7 +38,7 @@ pub(crate) struct Source {
 
 enum State {
     Image(Arc<Backup>),
-    Member(Box<Locked<Overlay>>),
+    Member(Box<Locked>),
 }
 
 impl Source {
@@ -98,7 +98,7 @@ impl Source {
         let reader = snapshot::Reader::open(&*image)?;
         let (applied, term) = (reader.metadata().applied, reader.metadata().term);
         let conf_state = reader.metadata().roster.conf_state().clone();
-        let mut store = Store::create(disk.clone(), SCRATCH, Settings::default())?;
+        let mut store = Store::create(disk, SCRATCH, Settings::default())?;
         store.install(&*image, applied, term, conf_state)?;
         for entries in self.entries.chunks(BATCH) {
             let entries: Vec<Entry> = entries.iter().map(entry).collect();
@@ -119,7 +119,7 @@ fn entry(entry: &raft::Entry) -> Entry {
 }
 
 /// Writes a View as an image.
-fn write<D: Disk>(view: &View<D>, path: &PathBuf) -> Result<Arc<Backup>, Error> {
+fn write(view: &View, path: &PathBuf) -> Result<Arc<Backup>, Error> {
     let created = fs::OpenOptions::new().read(true).write(true).create_new(true).open(path);
     let mut file = created.map_err(Error::file("open", path))?;
     let written = view.image()?.write(&mut |bytes| file.write_all(bytes));

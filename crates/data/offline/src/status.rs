@@ -71,7 +71,7 @@ pub(crate) fn each_pair(
         Error::Refused(what) => Error::Damaged(what),
         other => other,
     })?;
-    let image = Image::open(backup).map_err(damaged)?;
+    let image = Image::open(&backup).map_err(damaged)?;
     for name in image.bucket_names().map_err(damaged)? {
         visit(&name, None)?;
         let bucket = image.bucket(&name).map_err(damaged)?;

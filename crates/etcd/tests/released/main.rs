@@ -40,7 +40,7 @@ impl Unpacked {
         Unpacked(directory)
     }
 
-    fn open(&self, member: &str) -> Opened<OsDisk> {
+    fn open(&self, member: &str) -> Opened {
         let disk = OsDisk::new(self.0.join(member)).expect("the copy can be opened").without_sync();
         let identity = boot::identity(&disk).expect("the log can be read").expect("the log has an identity");
         let settings = store::Settings {
@@ -48,7 +48,7 @@ impl Unpacked {
             cluster_id: identity.cluster_id,
             ..store::Settings::default()
         };
-        let opened = boot::open(disk, identity, Start::Join, config(identity), settings);
+        let opened = boot::open(&disk, identity, Start::Join, config(identity), settings);
         opened.unwrap_or_else(|fault| panic!("{member} does not open: {fault}"))
     }
 }
@@ -70,7 +70,7 @@ fn config(identity: Identity) -> member::core::Config {
 }
 
 /// Processes all outputs of a member and returns the messages that it sends.
-fn work(member: &mut Opened<OsDisk>) -> Vec<raft::Message> {
+fn work(member: &mut Opened) -> Vec<raft::Message> {
     let mut sent = Vec::new();
     loop {
         let mut outputs = Outputs::default();
@@ -83,7 +83,7 @@ fn work(member: &mut Opened<OsDisk>) -> Vec<raft::Message> {
     }
 }
 
-fn carry_out(member: &mut Opened<OsDisk>, outputs: Outputs) {
+fn carry_out(member: &mut Opened, outputs: Outputs) {
     if let Some(mark) = member.log.append(&outputs.appends).expect("the log can be written") {
         member.core.step(Input::Appended(mark));
     }
@@ -99,7 +99,7 @@ fn carry_out(member: &mut Opened<OsDisk>, outputs: Outputs) {
 }
 
 /// Runs all members until no messages are left.
-fn settle(members: &mut [Opened<OsDisk>]) {
+fn settle(members: &mut [Opened]) {
     loop {
         let sent: Vec<raft::Message> = members.iter_mut().flat_map(work).collect();
         if sent.is_empty() {
@@ -112,14 +112,14 @@ fn settle(members: &mut [Opened<OsDisk>]) {
     }
 }
 
-fn range(view: &View<OsDisk>, key: &str, range_end: &str) -> RangeResponse {
+fn range(view: &View, key: &str, range_end: &str) -> RangeResponse {
     let request =
         RangeRequest { key: key.to_owned().into(), range_end: range_end.to_owned().into(), ..RangeRequest::default() };
     let reply = view.range(&request).expect("the current revision can be read");
     RangeResponse::decode(&reply.encode(&Header::default())[..]).expect("our own encoding")
 }
 
-fn expect_all(view: &View<OsDisk>) {
+fn expect_all(view: &View) {
     assert_eq!((view.revision(), view.compacted()), (REVISION, COMPACTED));
     assert_eq!(view.hash_kv(REVISION).expect("every row can be read").hash, HASH);
     let found = range(view, "\0", "\0").kvs;
@@ -136,7 +136,7 @@ fn expect_all(view: &View<OsDisk>) {
 #[test]
 fn data_written_by_61a0fde_opens_without_loss() {
     let unpacked = Unpacked::new("61a0fde-three-members.tar.gz");
-    let mut members: Vec<Opened<OsDisk>> = ["m1", "m2", "m3"].iter().map(|name| unpacked.open(name)).collect();
+    let mut members: Vec<Opened> = ["m1", "m2", "m3"].iter().map(|name| unpacked.open(name)).collect();
     // Two members were stopped gracefully, so their stores are complete.
     members[..2].iter().for_each(|member| expect_all(&member.store.view()));
     settle(&mut members);

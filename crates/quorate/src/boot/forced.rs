@@ -24,7 +24,7 @@ pub fn refuse_leftover(config: &Config, identity: Identity) -> Result<(), StartE
     if !marker.exists() {
         return Ok(());
     }
-    let roster = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
+    let roster = member::boot::roster(&Overlay::new(&data_dir::open(config)?), store_settings(config, identity));
     if roster.is_ok_and(|roster| roster.members().filter(|it| !it.is_learner).map(|it| it.id).eq([identity.member_id]))
     {
         return Ok(());

@@ -32,7 +32,7 @@ pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, StartErr
     // See `restart_mode`.
     if config.initial_cluster_state == ClusterState::New && is_first_start(config) {
         let _lock = data_dir::lock(config)?;
-        let roster = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
+        let roster = member::boot::roster(&Overlay::new(&data_dir::open(config)?), store_settings(config, identity));
         if roster.is_ok_and(|roster| roster.members().len() == 0) {
             return Ok(Some(discovery));
         }

@@ -100,7 +100,7 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
     };
     let Some(owner) = remote.members.iter().find(|member| is_owner(member)) else { return Ok(()) };
     // The data of an etcd member cannot be read before its import.
-    let own = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
+    let own = member::boot::roster(&Overlay::new(&data_dir::open(config)?), store_settings(config, identity));
     let stored = remote.members.iter().find(|member| member.id == identity.member_id);
     // The successor of a damaged member has the same address. If only the old log is back, the store is the successor's.
     let is_outdated = |roster: &Roster| roster.is_removed(identity.member_id);

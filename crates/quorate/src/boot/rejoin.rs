@@ -127,7 +127,7 @@ pub async fn instead_of_restart(
     let disk = data_dir::open(config)?;
     let _locks = data_dir::lock_all(config, &disk)?;
     // The overlay keeps this read from changing the files. Damage is reported when the data is opened.
-    let roster = member::boot::roster(Overlay::new(disk.clone()), store_settings(config, identity)).unwrap_or_default();
+    let roster = member::boot::roster(&Overlay::new(&disk), store_settings(config, identity)).unwrap_or_default();
     let peer_urls = known_urls(config, &roster);
     let mut requester = Requester::new(config, dialer, Data::FirstStart(member_id), Some(cluster_id), &peer_urls);
     requester.files = Some(&disk);

@@ -119,7 +119,7 @@ fn options(config: &Config) -> Options {
 }
 
 fn without_log(disk: &OsDisk, options: &Options) -> Outcome {
-    let store = store::Store::open(disk::Overlay::new(disk.clone()), member::boot::dirs::STORE, options.store.clone());
+    let store = store::Store::open(&disk::Overlay::new(disk), member::boot::dirs::STORE, options.store.clone());
     let peers = store.map(|store| store.view().roster().members().cloned().collect()).unwrap_or_default();
     Outcome::BeyondRepair {
         identity: None,

@@ -24,7 +24,7 @@ pub(super) async fn check(config: &Config, dialer: &Dialer, identity: Identity) 
     }
     let _lock = data_dir::lock(config)?;
     // An older build leaves the marker when it runs. Damage is reported when the data is opened.
-    let roster = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
+    let roster = member::boot::roster(&Overlay::new(&data_dir::open(config)?), store_settings(config, identity));
     let Some(roster) = roster.ok().filter(|roster| !roster.members().any(Member::has_run)) else { return Ok(None) };
     let others = roster.members().filter(|member| member.id != identity.member_id);
     let survey = Survey::take(dialer, &others.flat_map(|member| member.peer_urls.clone()).collect::<Vec<_>>()).await;

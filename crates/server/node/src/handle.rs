@@ -59,7 +59,7 @@ const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
 const EXTENSIONS_MAX: usize = 8;
 
 /// An immutable snapshot of this member's store.
-pub type View = store::View<OsDisk>;
+pub type View = store::View;
 
 /// A handle to a running member. Cheap to clone.
 #[derive(Clone)]

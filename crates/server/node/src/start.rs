@@ -80,12 +80,7 @@ impl Drop for StartGuard {
 ///
 /// # Errors
 /// If a thread or a runtime cannot be created. The other threads then exit.
-pub fn start(
-    disk: OsDisk,
-    opened: Opened<OsDisk>,
-    options: Options,
-    runtime: &tokio::runtime::Handle,
-) -> io::Result<Running> {
+pub fn start(disk: OsDisk, opened: Opened, options: Options, runtime: &tokio::runtime::Handle) -> io::Result<Running> {
     crate::metrics::register_all();
     let wiring = Wiring::new(options, disk, &opened.core, opened.store.view());
     let fatal = wiring.fatal.clone();

@@ -17,7 +17,7 @@ const TIMELINE: &str = "etcd-archive/v1/1/20260101T000000Z-00000000";
 /// A snapshot, and its revision.
 static SNAPSHOT: LazyLock<(Vec<u8>, i64)> = LazyLock::new(|| {
     let image = crate::snapshot::parts(&crate::snapshot::seeds()[0]).1.to_vec();
-    let revision = store::snapshot::position(&image[..]).expect("the seed is valid").revision;
+    let revision = store::snapshot::position(&image).expect("the seed is valid").revision;
     (image, revision)
 });
 

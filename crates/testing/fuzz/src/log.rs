@@ -30,7 +30,7 @@ fn append(first: u64, last: u64, term: u64) -> Append {
 /// A disk with a valid log, and the path of its newest segment.
 fn valid_log() -> (SimDisk, String) {
     let disk = SimDisk::new(1, SimFaults::default());
-    let mut log = Log::create(disk.clone(), DIR, IDENTITY, SEGMENT_BYTES).expect("cannot create the log");
+    let mut log = Log::create(&disk, DIR, IDENTITY, SEGMENT_BYTES).expect("cannot create the log");
     log.append(&[append(1, 4, 1)]).expect("the disk has no faults");
     log.append(&[append(3, 6, 2)]).expect("the disk has no faults");
     log.close().expect("the disk has no faults");
@@ -86,7 +86,7 @@ pub(crate) fn rewrite(disk: &SimDisk, path: &str, header: SegmentHeader, frames:
 
 /// If the log opens, it must accept an append and contain it after reopening.
 fn open(disk: &SimDisk) {
-    let Ok((mut log, recovered)) = Log::open(disk.clone(), DIR, SEGMENT_BYTES) else { return };
+    let Ok((mut log, recovered)) = Log::open(disk, DIR, SEGMENT_BYTES) else { return };
     let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
     let indexes = recovered.entries.iter().map(|entry| entry.index);
     assert!(indexes.eq(recovered.base.0.next().through(last.0)), "entries are contiguous from the base index");
@@ -95,7 +95,7 @@ fn open(disk: &SimDisk) {
     more.hard_state = None;
     log.append(&[more]).expect("the disk has no faults");
     log.close().expect("the disk has no faults");
-    let (_, again) = Log::open(disk.clone(), DIR, SEGMENT_BYTES).expect("the log reopens");
+    let (_, again) = Log::open(disk, DIR, SEGMENT_BYTES).expect("the log reopens");
     assert_eq!(again.entries.last().map(|entry| entry.index), Some(next), "the appended entry survives");
 }
 

@@ -53,11 +53,11 @@ pub(crate) fn valid_requests() -> Vec<Bytes> {
 }
 
 /// Applies one normal entry at the next index.
-pub(crate) fn apply(store: &mut Store<SimDisk>, data: &Bytes) -> Result<Applied, Fault> {
+pub(crate) fn apply(store: &mut Store, data: &Bytes) -> Result<Applied, Fault> {
     apply_kind(store, EntryKind::Normal, data)
 }
 
-fn apply_kind(store: &mut Store<SimDisk>, kind: EntryKind, data: &Bytes) -> Result<Applied, Fault> {
+fn apply_kind(store: &mut Store, kind: EntryKind, data: &Bytes) -> Result<Applied, Fault> {
     let (index, term) = store.applied();
     let entry = Entry { index: index + 1, term: term.max(Term(1)), kind, data: data.clone() };
     store.apply(&[entry], &|_| true)

@@ -23,7 +23,7 @@ pub(crate) fn parts(input: &[u8]) -> (&[u8], &[u8]) {
 /// Reads, checks and installs an image.
 pub fn image(input: &[u8]) {
     let (metadata, bytes) = parts(input);
-    if let Ok(image) = Image::open(bytes) {
+    if let Ok(image) = Image::open(&bytes) {
         for name in image.bucket_names().unwrap_or_default() {
             if let Ok(Some(bucket)) = image.bucket(&name) {
                 let _ = bucket.get(b"key");
@@ -37,12 +37,12 @@ pub fn image(input: &[u8]) {
     }
     let (_, mut store) = empty();
     // The configuration that the snapshot message would carry.
-    let from_image = store::snapshot::Reader::open(bytes).map(|reader| reader.metadata().roster.conf_state().clone());
+    let from_image = store::snapshot::Reader::open(&bytes).map(|reader| reader.metadata().roster.conf_state().clone());
     let conf_state = from_image.unwrap_or_else(|_| store.view().conf_state());
     let before = store.applied();
     // Installing must be safe even if this check rejects the image.
-    let _ = store::snapshot::check(bytes, metadata);
-    match store.install_with(bytes, Index(50), Term(3), conf_state, metadata) {
+    let _ = store::snapshot::check(&bytes, metadata);
+    match store.install_with(&bytes, Index(50), Term(3), conf_state, metadata) {
         Ok(()) => {
             assert_eq!(store.applied(), (Index(50), Term(3)));
             read_all(&store);
@@ -72,7 +72,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             })
             .expect("writing to memory succeeds");
             let (metadata, image) = parts(&seed);
-            store::snapshot::check(image, metadata).expect("the image matches its metadata");
+            store::snapshot::check(&image, metadata).expect("the image matches its metadata");
             seeds.push(seed);
         }
     }

@@ -18,14 +18,14 @@ pub(crate) fn settings() -> Settings {
 }
 
 /// An empty store on a disk of its own.
-pub(crate) fn empty() -> (SimDisk, Store<SimDisk>) {
+pub(crate) fn empty() -> (SimDisk, Store) {
     let disk = SimDisk::new(1, SimFaults::default());
-    let store = Store::create(disk.clone(), DIR, settings()).expect("cannot create the store");
+    let store = Store::create(&disk, DIR, settings()).expect("cannot create the store");
     (disk, store)
 }
 
 /// Reads the whole store. Errors are allowed, panics are not.
-pub(crate) fn read_all<D: Disk>(store: &Store<D>) {
+pub(crate) fn read_all(store: &Store) {
     let view = store.view();
     let everything = proto::etcdserverpb::RangeRequest {
         key: vec![0].into(),

@@ -22,7 +22,7 @@ fn valid_store() -> (SimDisk, String) {
 
 /// If the store opens, reads and writes must not panic, and it must reopen after a sync.
 fn open(disk: &SimDisk) {
-    let Ok(mut store) = Store::open(disk.clone(), DIR, settings()) else { return };
+    let Ok(mut store) = Store::open(disk, DIR, settings()) else { return };
     read_all(&store);
     for request in valid_requests() {
         if apply(&mut store, &request).is_err() {
@@ -35,7 +35,7 @@ fn open(disk: &SimDisk) {
     }
     let applied = store.applied();
     drop(store);
-    let again = Store::open(disk.clone(), DIR, settings()).expect("the store reopens");
+    let again = Store::open(disk, DIR, settings()).expect("the store reopens");
     assert_eq!(again.applied(), applied);
 }
 
@@ -71,7 +71,7 @@ pub fn frame_seeds() -> Vec<Vec<u8>> {
 /// A disk with a valid store of several segments, and the path of its index file.
 fn indexed_store() -> (SimDisk, String) {
     let disk = SimDisk::new(1, SimFaults::default());
-    let mut store = Store::create(disk.clone(), DIR, Settings { segment_bytes: 512, ..settings() }).expect("a store");
+    let mut store = Store::create(&disk, DIR, Settings { segment_bytes: 512, ..settings() }).expect("a store");
     let put = PutRequest { key: "large".into(), value: vec![7; 2_000].into(), ..Default::default() };
     let large = InternalRaftRequest { put: Some(put), ..Default::default() }.encode_to_vec().into();
     for request in valid_requests().into_iter().chain(std::iter::repeat_n(large, 20)) {
@@ -86,7 +86,7 @@ fn indexed_store() -> (SimDisk, String) {
 pub fn index(bytes: &[u8]) {
     let (disk, path) = indexed_store();
     rewrite(&disk, &path, SegmentHeader { kind: LogKind::INDEX, sequence: 1, chain_seed: 0 }, bytes);
-    let store = Store::open(disk, DIR, settings()).expect("no index file prevents a start");
+    let store = Store::open(&disk, DIR, settings()).expect("no index file prevents a start");
     read_all(&store);
 }
 

@@ -33,7 +33,7 @@ pub use verdict::{guarantee, violated};
 ///
 /// # Panics
 /// If a guarantee is violated. The message names it.
-pub fn all(record: &Record, views: Vec<View<SimDisk>>) -> Decisions {
+pub fn all(record: &Record, views: Vec<View>) -> Decisions {
     agree::check(&views);
     for (expected, &index) in record.initial.0.next().onward().zip(record.committed.keys()) {
         assert_eq!(index, expected, "the committed log has no holes");
@@ -84,7 +84,7 @@ pub fn model_at(record: &Record, index: Index) -> Model {
 /// A member that still runs at the end.
 pub struct Survivor {
     /// Its newest state.
-    pub view: View<SimDisk>,
+    pub view: View,
     /// Whether a fault has corrupted its disk.
     pub is_damaged: bool,
 }

@@ -13,7 +13,7 @@ use crate::check::raft::Written;
 use crate::check::record::{LimitHits, Record};
 use crate::mutant::Mutant;
 use crate::time::{Micros, TIMING};
-use disk::{Disk as _, DiskFile as _, SimDisk, SimFile};
+use disk::{Disk as _, DiskFile, SimDisk};
 use leases::Leases;
 use member::Fault;
 use member::boot::{self, Opened, ReceivedSnapshots, Start};
@@ -37,11 +37,11 @@ pub use tuning::Tuning;
 pub struct Member {
     /// The consensus component.
     pub core: Core,
-    log: Log<SimDisk>,
-    log_reader: LogReader<SimDisk>,
-    store: StoreDriver<SimDisk>,
+    log: Log,
+    log_reader: LogReader,
+    store: StoreDriver,
     /// The watch hub.
-    pub hub: Hub<SimDisk>,
+    pub hub: Hub,
     /// The lease driver.
     pub leases: Leases,
     disk: SimDisk,
@@ -56,9 +56,9 @@ pub struct Member {
     /// The store is applying.
     pub store_busy: bool,
     /// Pending syncs of the revision log.
-    syncs: VecDeque<Sync<SimFile>>,
+    syncs: VecDeque<Sync>,
     /// A step of a sweep that has begun. Other jobs run before it is finished.
-    sweep: Option<SweepStep<SimDisk>>,
+    sweep: Option<SweepStep>,
     /// The disk is syncing for Store.
     pub sync_busy: bool,
     /// A subtick is scheduled.
@@ -66,9 +66,9 @@ pub struct Member {
     /// Core's last deadline for which an event was scheduled.
     pub deadline: Option<Micros>,
     /// The index file that is being written.
-    index: Option<IndexWriter<SimDisk>>,
+    index: Option<IndexWriter>,
     /// The segment that is being scrubbed.
-    scrub: Option<Scrub<SimDisk>>,
+    scrub: Option<Scrub>,
     /// Generates the request ids of this incarnation.
     pub ids: IdGenerator,
     leads: Option<Term>,
@@ -78,16 +78,16 @@ pub struct Member {
     limit_hits: LimitHits,
     batches: u64,
     /// The View that clients read.
-    published: View<SimDisk>,
-    before: View<SimDisk>,
+    published: View,
+    before: View,
     /// The tuning at the start of this incarnation.
     pub tuning: Tuning,
     /// For a mutant: appends that are acknowledged but not written.
     unwritten: Vec<Append>,
     /// For a mutant: an effect that is executed after its successor.
-    swapped: Option<Effect<SimDisk>>,
+    swapped: Option<Effect>,
     /// For a mutant: the View and events withheld from Hub.
-    withheld_view: Option<(View<SimDisk>, AppliedEvents)>,
+    withheld_view: Option<(View, AppliedEvents)>,
     /// The applied index of the last View that the store driver passed to Hub.
     hub_notified: Index,
     /// For a mutant: the changes withheld from the lease driver.
@@ -194,7 +194,7 @@ impl Member {
         };
         let settings = tuning.store_settings(identity);
         let Opened { core, log, mut store, .. } =
-            boot::open_sized(disk.clone(), identity, start, core, settings, tuning.log_segment_bytes)?;
+            boot::open_sized(&disk, identity, start, core, settings, tuning.log_segment_bytes)?;
         // Space is freed as soon as Store finds the disk full.
         let full_disk = disk.clone();
         store.wait_when_full(Box::new(move |_| {
@@ -217,7 +217,7 @@ impl Member {
             hub: Hub::new(hub_settings, store.view()),
             core,
             log,
-            log_reader: LogReader::new(disk.clone(), boot::dirs::LOG),
+            log_reader: LogReader::new(&disk, boot::dirs::LOG),
             leases,
             disk,
             log_jobs: Vec::new(),
@@ -322,12 +322,12 @@ impl Member {
     }
 
     /// The published View.
-    pub fn view(&self) -> View<SimDisk> {
+    pub fn view(&self) -> View {
         self.published.clone()
     }
 
     /// Store's current View, for the checkers.
-    pub fn current_view(&self) -> View<SimDisk> {
+    pub fn current_view(&self) -> View {
         self.store.store().view()
     }
 
@@ -489,7 +489,7 @@ impl Member {
     /// Stores a received snapshot under its final name. After a failure, tries to remove the partial file.
     pub fn receive_snapshot(&mut self, index: Index, image: &Content) -> std::io::Result<()> {
         let (part, file) = boot::begin_snapshot(&self.disk, index, 0)?;
-        let stored = self.store_snapshot(index, image, &part, &file);
+        let stored = self.store_snapshot(index, image, &part, &*file);
         if stored.is_err() {
             let _ = self.disk.remove(&part);
         }
@@ -501,7 +501,7 @@ impl Member {
         index: Index,
         image: &Content,
         part: &str,
-        file: &disk::SimFile,
+        file: &dyn DiskFile,
     ) -> std::io::Result<()> {
         for (number, chunk) in image.bytes.chunks(4_096).enumerate() {
             file.write_at(number as u64 * 4_096, &[chunk])?;

@@ -13,7 +13,7 @@ use offline::Backup;
 use prost::Message;
 use proto::mvccpb::KeyValue;
 use store::reply::key_value::KeyValueRef;
-use store::snapshot::{Metadata, Reader};
+use store::snapshot::{Metadata, Reader, stored_rows};
 use store::{Record, Revision};
 
 use super::read_ahead::ReadAhead;
@@ -25,7 +25,8 @@ use crate::{Error, scratch};
 pub type KeyRange = (Bytes, Bytes);
 
 pub struct Rows {
-    image: Reader<ReadAhead>,
+    image: ReadAhead,
+    metadata: Metadata,
     /// The revision of the snapshot.
     pub revision: i64,
     /// The contents of the chunks, one after the other, with their sizes.
@@ -41,24 +42,24 @@ impl Rows {
         changes: Option<(File, Vec<(Name, usize)>)>,
         dir: &Path,
     ) -> Result<Rows, Error> {
-        let image = Reader::open_backup(ReadAhead::new(image))?;
+        let image = ReadAhead::new(image);
+        let metadata = Reader::open_backup(&image)?.metadata().clone();
         let revision = match revision {
             Some(revision) => revision,
-            None => image
-                .stored_rows()?
-                .try_fold(image.metadata().revision, |last, row| row.map(|row| last.max(row.revision.main)))?,
+            None => stored_rows(&image)?
+                .try_fold(metadata.revision, |last, row| row.map(|row| last.max(row.revision.main)))?,
         };
-        Ok(Rows { image, revision, changes, dir: dir.to_owned() })
+        Ok(Rows { image, metadata, revision, changes, dir: dir.to_owned() })
     }
 
     /// The metadata of the snapshot.
     pub fn metadata(&self) -> &Metadata {
-        self.image.metadata()
+        &self.metadata
     }
 
     /// The rows up to a revision, in order. It is an error if a revision is missing.
     pub fn until(&self, revision: i64) -> Result<impl Iterator<Item = Result<Record, Error>>, Error> {
-        let stored = self.image.stored_rows()?.map(|row| Ok(row?));
+        let stored = stored_rows(&self.image)?.map(|row| Ok(row?));
         let stored = stored.take_while(move |row| !row.as_ref().is_ok_and(|row: &Record| row.revision.main > revision));
         let last = Revision { main: self.revision, sub: 0 };
         let mut changes = Changes { rows: self, chunks: 0, offset: 0, events: Vec::new().into_iter(), last, revision };

@@ -126,6 +126,6 @@ fn rebuild(rows: &Rows, hash: KvHash, dir: &Path) -> Result<Option<u32>, Error> 
     let file = scratch::file(dir)?;
     layout.write(rows, Leases::default(), (&file, dir), Purpose::Check, &|_| ())?;
     drop(layout);
-    let hashed = store::snapshot::hash_kv(Backup::new(file, dir)?, 0);
+    let hashed = store::snapshot::hash_kv(&Backup::new(file, dir)?, 0);
     Ok(Some(hashed.map_err(|error| Error::Data(error.to_string()))?.hash))
 }

@@ -105,10 +105,10 @@ fn examine(file: Arc<File>, time: Time, bytes: u64, dir: &Path) -> Result<Image,
         return Err(Error::Data("the snapshot is truncated".to_owned()));
     }
     backup.check_hash(dir)?;
-    let reader = Reader::open_backup(backup)?;
+    let reader = Reader::open_backup(&backup)?;
     let metadata = reader.metadata();
     let (mut revision, mut fingerprint) = (metadata.revision, Fingerprint::default());
-    for row in reader.stored_rows()? {
+    for row in store::snapshot::stored_rows(&backup)? {
         let row = row?;
         if row.revision.main > revision {
             (revision, fingerprint) = (row.revision.main, Fingerprint::default());

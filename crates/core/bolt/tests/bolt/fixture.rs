@@ -7,7 +7,7 @@ const DATABASE: &[u8] = include_bytes!("../../testdata/etcd-3.5.1.db");
 
 #[test]
 fn a_database_of_etcd_is_read() {
-    let image = Image::open(DATABASE).unwrap();
+    let image = Image::open(&DATABASE).unwrap();
     assert_eq!(image.page_bytes(), 4096);
     assert_eq!(image.size_bytes(), DATABASE.len() as u64);
     let names = image.bucket_names().unwrap();

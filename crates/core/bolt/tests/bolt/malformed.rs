@@ -34,7 +34,7 @@ fn valid_image() -> Vec<u8> {
 
 /// Reads the whole image. Returns the number of pairs, or the first error.
 fn read_all(image: &[u8]) -> Result<usize, Error> {
-    let image = Image::open(image)?;
+    let image = Image::open(&image)?;
     let mut count = 0;
     for name in image.bucket_names()? {
         let bucket = image.bucket(&name)?.ok_or_else(|| Error::NotADatabase("a bucket is gone".into()))?;

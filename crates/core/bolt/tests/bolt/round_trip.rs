@@ -38,7 +38,7 @@ fn write(buckets: &Buckets, page_bytes: usize) -> Vec<u8> {
 }
 
 fn check(buckets: &Buckets, image: &[u8], page_bytes: usize) {
-    let image = Image::open(image).unwrap();
+    let image = Image::open(&image).unwrap();
     assert_eq!(image.page_bytes(), page_bytes);
     let mut names: Vec<&str> = buckets.iter().map(|(name, _)| *name).collect();
     names.sort_unstable();
@@ -118,7 +118,7 @@ fn many_buckets_make_the_root_a_tree() {
         writer.bucket(name.as_bytes()).unwrap();
     }
     writer.finish().unwrap();
-    let image = Image::open(&image[..]).unwrap();
+    let image = Image::open(&image).unwrap();
     assert_eq!(image.bucket_names().unwrap(), names);
     let bucket = image.bucket(names[1234].as_bytes()).unwrap().unwrap();
     assert_eq!((bucket.sequence(), bucket.entries().count()), (0, 0));

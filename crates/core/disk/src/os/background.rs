@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn a_file_is_synced_while_it_grows_unless_its_owner_syncs() {
         let (_scratch, disk, work, _guard) = fixture();
-        let (file, bytes) = (disk.open("b", OpenMode::Create).unwrap(), vec![7; UNSYNCED_BYTES_MAX as usize]);
+        let (file, bytes) = (disk.file("b", OpenMode::Create).unwrap(), vec![7; UNSYNCED_BYTES_MAX as usize]);
         for _ in 0..2 {
             file.write_at(0, &[&bytes]).and_then(|()| file.sync()).unwrap();
         }

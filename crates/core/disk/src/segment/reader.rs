@@ -62,8 +62,8 @@ pub struct Tail {
 
 /// Iterates over the frames of one segment.
 #[derive(Debug)]
-pub struct SegmentReader<F: DiskFile> {
-    file: Arc<F>,
+pub struct SegmentReader {
+    file: Arc<dyn DiskFile>,
     path: String,
     position: SegmentPosition,
     pub(super) salt: u32,
@@ -75,20 +75,16 @@ pub struct SegmentReader<F: DiskFile> {
     ahead: BytesMut,
 }
 
-impl<F: DiskFile> SegmentReader<F> {
+impl SegmentReader {
     /// Opens the segment at `path` and verifies its header. A last segment whose header was never written opens as an
     /// empty one that ends `Torn { at: 0 }`; its header is then meaningless.
-    pub fn open<D: Disk<File = F>>(
-        disk: &D,
-        path: &str,
-        position: SegmentPosition,
-    ) -> Result<SegmentReader<F>, SegmentError> {
+    pub fn open(disk: &dyn Disk, path: &str, position: SegmentPosition) -> Result<SegmentReader, SegmentError> {
         let file = disk.open(path, OpenMode::Read).map_err(|source| SegmentError::of_read(path, 0, source))?;
-        SegmentReader::of(Arc::new(file), path, position)
+        SegmentReader::of(file, path, position)
     }
 
     /// Like [`SegmentReader::open`], for a file that is open.
-    pub fn of(file: Arc<F>, path: &str, position: SegmentPosition) -> Result<SegmentReader<F>, SegmentError> {
+    pub fn of(file: Arc<dyn DiskFile>, path: &str, position: SegmentPosition) -> Result<SegmentReader, SegmentError> {
         let mut reader = SegmentReader::before_header(file, path, position)?;
         let mut bytes = [0; HEADER_BYTES as usize];
         let count = reader.read_at(0, &mut bytes)?;
@@ -106,7 +102,11 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// A reader at offset 0.
-    pub(super) fn before_header(file: Arc<F>, path: &str, position: SegmentPosition) -> Result<Self, SegmentError> {
+    pub(super) fn before_header(
+        file: Arc<dyn DiskFile>,
+        path: &str,
+        position: SegmentPosition,
+    ) -> Result<Self, SegmentError> {
         let file_len = file.len().map_err(|source| SegmentError::Io { file: path.into(), source })?;
         let unwritten = SegmentHeader { kind: super::LogKind(0), sequence: 0, chain_seed: 0 };
         let tail = Tail { header: unwritten, offset: 0, chain: 0, synced: 0 };
@@ -178,7 +178,7 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// The file, for reading bodies again by their offset.
-    pub fn file(&self) -> Arc<F> {
+    pub fn file(&self) -> Arc<dyn DiskFile> {
         self.file.clone()
     }
 

@@ -50,20 +50,22 @@ pub enum Lost {
 
 /// Iterates over the frames and gaps of one segment, in bounded memory.
 #[derive(Debug)]
-pub struct SegmentScanner<F: DiskFile> {
-    reader: SegmentReader<LenientFile<F>>,
+pub struct SegmentScanner {
+    file: Arc<LenientFile>,
+    reader: SegmentReader,
     header: Option<SegmentHeader>,
     has_salt: bool,
     queued: VecDeque<Scanned>,
 }
 
-impl<F: DiskFile> SegmentScanner<F> {
+impl SegmentScanner {
     /// Opens the segment at `path`. A torn tail ends the scan of a [`SegmentPosition::Last`], and is a gap otherwise.
     /// The result is [`SegmentError::Corrupt`] only for a file that this version cannot have written.
-    pub fn open<D: Disk<File = F>>(disk: &D, path: &str, position: SegmentPosition) -> Result<Self, SegmentError> {
+    pub fn open(disk: &dyn Disk, path: &str, position: SegmentPosition) -> Result<Self, SegmentError> {
         let file = disk.open(path, OpenMode::Read).map_err(|source| SegmentError::Io { file: path.into(), source })?;
-        let reader = SegmentReader::before_header(Arc::new(LenientFile::new(file)), path, position)?;
-        let mut scanner = SegmentScanner { reader, header: None, has_salt: true, queued: VecDeque::new() };
+        let file = Arc::new(LenientFile::new(file));
+        let reader = SegmentReader::before_header(file.clone(), path, position)?;
+        let mut scanner = SegmentScanner { file, reader, header: None, has_salt: true, queued: VecDeque::new() };
         let mut bytes = [0; HEADER_BYTES as usize];
         let is_complete = scanner.reader.read_at(0, &mut bytes)? == bytes.len();
         let is_intact = SegmentHeader::is_intact(&bytes);
@@ -115,13 +117,13 @@ impl<F: DiskFile> SegmentScanner<F> {
     }
 
     /// The file, for reading a gap.
-    pub fn file(&self) -> Arc<LenientFile<F>> {
-        self.reader.file()
+    pub fn file(&self) -> Arc<LenientFile> {
+        self.file.clone()
     }
 
     fn has_unreadable_tail(&self) -> bool {
         let end = self.reader.tail().offset;
-        end < self.reader.file_len && self.file().has_failed_after(end)
+        end < self.reader.file_len && self.file.has_failed_after(end)
     }
 
     /// Queues a gap, and continues at `end` after a frame with this chain value.

@@ -28,8 +28,8 @@ const REWRITE_BYTES: usize = 1 << 20;
 
 /// Appends to one segment. It has a single owner.
 #[derive(Debug)]
-pub struct SegmentWriter<F: DiskFile> {
-    file: Arc<F>,
+pub struct SegmentWriter {
+    file: Arc<dyn DiskFile>,
     header: SegmentHeader,
     salt: u32,
     /// Includes staged frames.
@@ -42,16 +42,16 @@ pub struct SegmentWriter<F: DiskFile> {
     staged: Vec<u8>,
 }
 
-impl<F: DiskFile> SegmentWriter<F> {
+impl SegmentWriter {
     /// Creates a segment at `path`, which must not exist. The file and its name are durable when this returns. Sync the
     /// previous segment first: readers treat all damage in a segment with a successor as corruption.
-    pub fn create<D: Disk<File = F>>(disk: &D, path: &str, header: SegmentHeader) -> io::Result<SegmentWriter<F>> {
+    pub fn create(disk: &dyn Disk, path: &str, header: SegmentHeader) -> io::Result<SegmentWriter> {
         let file = disk.open(path, OpenMode::Create)?;
         file.write_at(0, &[&header.encode()])?;
         file.sync()?;
         disk.sync_dir(parent(path))?;
         Ok(SegmentWriter {
-            file: Arc::new(file),
+            file: file,
             header,
             salt: header.salt(),
             len: HEADER_BYTES,
@@ -65,7 +65,7 @@ impl<F: DiskFile> SegmentWriter<F> {
     /// Resumes at the tail that a reader found. Truncates after the last valid frame, rewrites the frames that are not
     /// known to be durable, and syncs. If a sync failed before a restart, those frames may exist only in the page
     /// cache, marked as clean.
-    pub fn resume<D: Disk<File = F>>(disk: &D, path: &str, tail: &Tail) -> io::Result<SegmentWriter<F>> {
+    pub fn resume(disk: &dyn Disk, path: &str, tail: &Tail) -> io::Result<SegmentWriter> {
         assert!(tail.offset >= HEADER_BYTES, "a segment without a header cannot be resumed, only replaced");
         assert!(tail.synced <= tail.offset, "the durable length exceeds the tail");
         let file = disk.open(path, OpenMode::ReadWrite)?;
@@ -82,7 +82,7 @@ impl<F: DiskFile> SegmentWriter<F> {
         }
         file.sync()?;
         Ok(SegmentWriter {
-            file: Arc::new(file),
+            file: file,
             header: tail.header,
             salt: tail.header.salt(),
             len: tail.offset,
@@ -238,7 +238,7 @@ impl<F: DiskFile> SegmentWriter<F> {
     }
 
     /// The file, for readers.
-    pub fn file(&self) -> Arc<F> {
+    pub fn file(&self) -> Arc<dyn DiskFile> {
         self.file.clone()
     }
 

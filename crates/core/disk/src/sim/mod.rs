@@ -30,7 +30,7 @@ pub struct SimDisk {
 
 /// An open file of a [`SimDisk`]. It does not outlive a restart.
 #[derive(Debug)]
-pub struct SimFile {
+struct SimFile {
     state: Arc<Mutex<State>>,
     inode: u64,
     writable: bool,
@@ -168,9 +168,11 @@ impl SimDisk {
 }
 
 impl Disk for SimDisk {
-    type File = SimFile;
+    fn shared(&self) -> Arc<dyn Disk> {
+        Arc::new(self.clone())
+    }
 
-    fn open(&self, path: &str, mode: OpenMode) -> io::Result<SimFile> {
+    fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         check_path(path, Root::Refused)?;
         let mut state = self.locked();
         state.check_power()?;
@@ -202,7 +204,12 @@ impl Disk for SimDisk {
         };
         let opened = state.inodes.get_mut(&inode).expect("a name has an inode");
         opened.handles += 1;
-        Ok(SimFile { state: self.state.clone(), inode, writable: mode != OpenMode::Read, generation: state.generation })
+        Ok(Arc::new(SimFile {
+            state: self.state.clone(),
+            inode,
+            writable: mode != OpenMode::Read,
+            generation: state.generation,
+        }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -4,14 +4,12 @@
 
 use std::io;
 
-use disk::{
-    Disk, Ending, LogKind, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults, SimFile,
-};
+use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults};
 
 /// A minimal log of segments. It uses this crate as both real logs do.
 struct Log {
     disk: SimDisk,
-    writer: SegmentWriter<SimFile>,
+    writer: SegmentWriter,
     sequence: u64,
 }
 
@@ -57,7 +55,7 @@ impl Log {
         Ok((log, bodies))
     }
 
-    fn segment(disk: &SimDisk, sequence: u64, chain_seed: u32) -> io::Result<SegmentWriter<SimFile>> {
+    fn segment(disk: &SimDisk, sequence: u64, chain_seed: u32) -> io::Result<SegmentWriter> {
         let header = SegmentHeader { kind: LogKind::WAL, sequence, chain_seed };
         SegmentWriter::create(disk, &path(sequence), header)
     }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
+use std::sync::Arc;
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk, SimDisk, SimFaults};
 use fastrand::Rng;
@@ -11,10 +12,10 @@ fn kind<T>(result: io::Result<T>) -> Result<T, io::ErrorKind> {
 }
 
 /// Runs `steps` random calls and records every result.
-fn trace<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
+fn trace(disk: &dyn Disk, seed: u64, steps: u32) -> Vec<String> {
     let mut rng = Rng::with_seed(seed);
     let mut trace = Vec::new();
-    let mut files: Vec<D::File> = Vec::new();
+    let mut files: Vec<Arc<dyn DiskFile>> = Vec::new();
     let paths = ["a", "b", "wal/0", "wal/1", "wal/deep/2", "none/3", "wal", "../x", "a//b", ""];
     for _ in 0..steps {
         let path = paths[rng.usize(..paths.len())];
@@ -78,8 +79,8 @@ fn trace<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
 fn both_disks_give_the_same_answers() {
     for seed in 0..15 {
         let scratch = tempfile::tempdir().unwrap();
-        let os = trace(OsDisk::new(scratch.path().join("data")).unwrap(), seed, 300);
-        let sim = trace(SimDisk::new(seed, SimFaults::default()), seed, 300);
+        let os = trace(&OsDisk::new(scratch.path().join("data")).unwrap(), seed, 300);
+        let sim = trace(&SimDisk::new(seed, SimFaults::default()), seed, 300);
         for (number, (os, sim)) in os.iter().zip(&sim).enumerate() {
             assert_eq!(os, sim, "seed {seed}, call {number}");
         }

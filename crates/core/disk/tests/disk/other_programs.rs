@@ -4,15 +4,16 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Arc;
 
-use disk::{Change, Disk, DiskFile, OpenMode, OsDisk, OsFile};
+use disk::{Change, Disk, DiskFile, OpenMode, OsDisk};
 use tempfile::TempDir;
 
 /// A disk at `data` with the open file `log/1` and the closed file `log/0`.
 struct Fixture {
     scratch: TempDir,
     disk: OsDisk,
-    file: OsFile,
+    file: Arc<dyn DiskFile>,
 }
 
 impl Fixture {

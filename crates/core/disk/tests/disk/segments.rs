@@ -2,7 +2,7 @@
 
 use disk::{
     Disk, Ending, Frame, LogKind, Lost, OpenMode, Scanned, SegmentError, SegmentHeader, SegmentPosition, SegmentReader,
-    SegmentScanner, SegmentWriter, SimDisk, SimFaults, SimFile, Tail,
+    SegmentScanner, SegmentWriter, SimDisk, SimFaults, Tail,
 };
 use std::io;
 
@@ -29,7 +29,7 @@ fn bodies(frames: &[Frame]) -> Vec<Vec<u8>> {
 }
 
 /// Three synced batches: small frames, one of several sectors, one that holds sectors of zeros, an empty one.
-fn write_three_batches(disk: &SimDisk) -> (SegmentWriter<SimFile>, Vec<Vec<u8>>) {
+fn write_three_batches(disk: &SimDisk) -> (SegmentWriter, Vec<Vec<u8>>) {
     let mut writer = SegmentWriter::create(disk, PATH, HEADER).unwrap();
     let long: Vec<u8> = (0..1300u32).map(|i| (i % 251) as u8 + 1).collect();
     let mut zeros = vec![0; 1800];
@@ -131,7 +131,7 @@ fn a_bit_flip_in_space_that_was_never_written_loses_nothing() {
 
 fn overwrite(disk: &SimDisk, offset: u64, data: &[u8]) {
     let file = disk.open(PATH, OpenMode::ReadWrite).unwrap();
-    disk::DiskFile::write_at(&file, offset, &[data]).unwrap();
+    disk::DiskFile::write_at(&*file, offset, &[data]).unwrap();
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn a_missing_header_is_torn_at_zero_in_the_last_segment_only() {
     for len in [0, 5, 31, 32, 4096] {
         let disk = faultless_disk();
         let file = disk.open(PATH, OpenMode::Create).unwrap();
-        disk::DiskFile::truncate(&file, len).unwrap();
+        disk::DiskFile::truncate(&*file, len).unwrap();
         let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
         assert_eq!((frames.len(), ending), (0, Ending::Torn { at: 0 }));
         assert!(matches!(read(&disk, SegmentPosition::Sealed), Err(SegmentError::Corrupt { offset: 0, .. })));
@@ -388,7 +388,7 @@ fn preallocated_space_is_not_part_of_the_segment() {
     writer.append(&[(1, &[b"one"])]).unwrap();
     writer.sync().unwrap();
     let file = disk.open(PATH, OpenMode::Read).unwrap();
-    assert_eq!(disk::DiskFile::len(&file).unwrap(), 1 << 20, "the space is allocated");
+    assert_eq!(disk::DiskFile::len(&*file).unwrap(), 1 << 20, "the space is allocated");
     let mut reader = SegmentReader::open(&disk, PATH, SegmentPosition::Last).unwrap();
     assert_eq!(reader.next().unwrap().map(|frame| frame.body.to_vec()), Some(b"one".to_vec()));
     assert_eq!(reader.next().unwrap(), None);
@@ -397,7 +397,7 @@ fn preallocated_space_is_not_part_of_the_segment() {
     writer.allocate(1 << 20);
     writer.append(&[(1, &[b"two"])]).unwrap();
     writer.seal().unwrap();
-    assert_eq!(disk::DiskFile::len(&file).unwrap(), writer.len(), "unused space is truncated");
+    assert_eq!(disk::DiskFile::len(&*file).unwrap(), writer.len(), "unused space is truncated");
     let mut reader = SegmentReader::open(&disk, PATH, SegmentPosition::Sealed).unwrap();
     let mut bodies = Vec::new();
     while let Some(frame) = reader.next().unwrap() {

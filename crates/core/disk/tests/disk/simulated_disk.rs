@@ -1,11 +1,12 @@
 //! A simulated disk loses unsynced data, injects faults, and is deterministic.
 
 use std::io;
+use std::sync::Arc;
 
 use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
 
 /// A file of 4 KiB of ones, durable.
-fn disk_with_file(seed: u64) -> (SimDisk, <SimDisk as Disk>::File) {
+fn disk_with_file(seed: u64) -> (SimDisk, Arc<dyn DiskFile>) {
     let disk = SimDisk::new(seed, SimFaults::default());
     let file = disk.open("f", OpenMode::Create).unwrap();
     file.write_at(0, &[&[1; 4096]]).unwrap();
@@ -195,18 +196,18 @@ fn a_misdirected_read_is_off_by_whole_sectors() {
 fn a_stale_read_shows_a_sector_as_it_was_before_its_last_write() {
     let (disk, file) = disk_with_file(6);
     disk.set_faults(SimFaults { stale_read: 1.0, ..SimFaults::default() });
-    let read = |file: &<SimDisk as Disk>::File| {
+    let read = |file: &dyn DiskFile| {
         let mut bytes = [0xff; 1024];
         assert_eq!(file.read_at(0, &mut bytes).unwrap(), 1024);
         bytes
     };
-    assert_eq!(read(&file), [1; 1024], "earlier writes are unaffected");
+    assert_eq!(read(&*file), [1; 1024], "earlier writes are unaffected");
     file.write_at(100, &[&[2; 50]]).unwrap();
     file.write_at(200, &[&[3; 50]]).unwrap();
-    let bytes = read(&file);
+    let bytes = read(&*file);
     assert!(bytes[100..150] == [2; 50] && bytes[200..250] == [1; 50], "one write is missing, and it is the last");
     disk.set_faults(SimFaults::default());
-    assert_eq!(read(&file)[200..250], [3; 50]);
+    assert_eq!(read(&*file)[200..250], [3; 50]);
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub struct Archive {
 
 impl Archive {
     /// Creates the next directory, or reuses an empty one.
-    pub fn begin<D: Disk>(disk: &D, base: &str) -> Result<Archive, Fault> {
+    pub fn begin(disk: &dyn Disk, base: &str) -> Result<Archive, Fault> {
         let mut number = highest(disk, base)?;
         while Archive::new(base, number).is_used(disk)? {
             number += 1;
@@ -30,12 +30,12 @@ impl Archive {
     }
 
     /// The directory of the last [`Archive::begin`].
-    pub fn last<D: Disk>(disk: &D, base: &str) -> Result<Archive, Fault> {
+    pub fn last(disk: &dyn Disk, base: &str) -> Result<Archive, Fault> {
         Ok(Archive::new(base, highest(disk, base)?))
     }
 
     /// The existing directories, oldest first.
-    pub fn all<D: Disk>(disk: &D, base: &str) -> Result<Vec<Archive>, Fault> {
+    pub fn all(disk: &dyn Disk, base: &str) -> Result<Vec<Archive>, Fault> {
         Ok(numbers(disk, base)?.into_iter().map(|number| Archive::new(base, number)).collect())
     }
 
@@ -54,7 +54,7 @@ impl Archive {
     }
 
     /// Whether it has files. Those on another file system can outlast its directory.
-    pub fn is_used<D: Disk>(&self, disk: &D) -> Result<bool, Fault> {
+    pub fn is_used(&self, disk: &dyn Disk) -> Result<bool, Fault> {
         let [[_, log], [_, store]] = [dirs::LOG, dirs::STORE].map(|dir| self.places_of(dir));
         let names = [list(disk, &self.path())?, list(disk, &log)?, list(disk, &store)?];
         Ok(names.iter().flatten().flatten().any(|name| name != RECORD))
@@ -62,12 +62,12 @@ impl Archive {
 
     /// Moves the files of `dir` here. Files on another file system go to a subdirectory of `dir` with the same name as
     /// the archive. Can resume after a crash.
-    pub fn take<D: Disk>(&self, disk: &D, dir: &str) -> Result<(), Fault> {
+    pub fn take(&self, disk: &dyn Disk, dir: &str) -> Result<(), Fault> {
         self.take_if(disk, dir, |name| name != dirs::OWNER)
     }
 
     /// Like [`Archive::take`], for the files with a matching name.
-    pub fn take_if<D: Disk>(&self, disk: &D, dir: &str, matches: impl Fn(&str) -> bool) -> Result<(), Fault> {
+    pub fn take_if(&self, disk: &dyn Disk, dir: &str, matches: impl Fn(&str) -> bool) -> Result<(), Fault> {
         if !exists(disk, dir)? {
             return Ok(());
         }
@@ -81,7 +81,7 @@ impl Archive {
 
     /// Like [`Archive::take`]. If `dir` is a symbolic link, only the link is moved, because a copy of the data
     /// directory may share its target.
-    pub fn take_link_or_files<D: Disk>(&self, disk: &D, dir: &str) -> Result<(), Fault> {
+    pub fn take_link_or_files(&self, disk: &dyn Disk, dir: &str) -> Result<(), Fault> {
         disk.create_dir(&self.path()).map_err(at(&self.path()))?;
         match disk.rename(dir, &self.places_of(dir)[0]) {
             Ok(()) => disk.sync_dir(&self.path()).and_then(|()| disk.sync_dir(disk::parent(dir))).map_err(at(dir)),
@@ -91,7 +91,7 @@ impl Archive {
     }
 
     /// Deletes the files that were taken from `dirs`.
-    pub fn remove<D: Disk>(&self, disk: &D, dirs: &[&str]) -> Result<(), Fault> {
+    pub fn remove(&self, disk: &dyn Disk, dirs: &[&str]) -> Result<(), Fault> {
         for place in dirs.iter().flat_map(|dir| self.places_of(dir)) {
             let Some(names) = list(disk, &place)? else { continue };
             for name in names {
@@ -110,11 +110,11 @@ impl Archive {
 }
 
 /// The highest number of an existing archive, or 1.
-fn highest<D: Disk>(disk: &D, base: &str) -> Result<u32, Fault> {
+fn highest(disk: &dyn Disk, base: &str) -> Result<u32, Fault> {
     Ok(numbers(disk, base)?.pop_last().unwrap_or(1).max(1))
 }
 
-fn numbers<D: Disk>(disk: &D, base: &str) -> Result<BTreeSet<u32>, Fault> {
+fn numbers(disk: &dyn Disk, base: &str) -> Result<BTreeSet<u32>, Fault> {
     let number = |name: String| match name.strip_prefix(base)? {
         "" => Some(1),
         suffix => suffix.strip_prefix('.')?.parse::<u16>().ok().map(u32::from),
@@ -122,7 +122,7 @@ fn numbers<D: Disk>(disk: &D, base: &str) -> Result<BTreeSet<u32>, Fault> {
     Ok(list(disk, "member")?.into_iter().flatten().filter_map(number).collect())
 }
 
-fn move_files<D: Disk>(disk: &D, from: &str, to: &str, matches: impl Fn(&str) -> bool) -> io::Result<()> {
+fn move_files(disk: &dyn Disk, from: &str, to: &str, matches: impl Fn(&str) -> bool) -> io::Result<()> {
     disk.create_dir(to)?;
     for name in disk.list(from)?.into_iter().filter(|name| matches(name)) {
         match disk.rename(&format!("{from}/{name}"), &format!("{to}/{name}")) {

@@ -56,7 +56,7 @@ pub enum Keys {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn record_keys<D: Disk>(disk: &D, keys: Keys) -> Result<(), Fault> {
+pub fn record_keys(disk: &dyn Disk, keys: Keys) -> Result<(), Fault> {
     files::mark(disk, KEYS_DIFFER, keys == Keys::Differ)
 }
 
@@ -64,13 +64,14 @@ pub fn record_keys<D: Disk>(disk: &D, keys: Keys) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If the snapshot cannot be read, or a copy that is never skipped fails. The call can be repeated.
-pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> Result<Kept, Fault> {
+pub fn keep_before_snapshot(disk: &dyn Disk, view: &View, index: Index) -> Result<Kept, Fault> {
     let (own, sent) = (view.lineage(), snapshot::lineage(&read_sidecar(disk, index)?));
     let has_users = view.auth().users().next().is_some() || view.auth().roles().next().is_some();
     if view.revision() == FIRST_REVISION && !has_users && view.lease_count() == 0 {
         return Ok(Kept::NotNeeded);
     }
-    let image = Reader::open(open_snapshot(disk, index)?)?;
+    let file = open_snapshot(disk, index)?;
+    let image = Reader::open(&file)?;
     let needed_bytes = 2 * image.size_bytes() + RESERVE_BYTES;
     // A lineage misses keys that differed under etcd, and a leader whose memory was rolled back within its term.
     if sent.as_ref().is_some_and(|sent| own.is_apart_from(sent)) || contradicts(image, view)? {
@@ -93,7 +94,7 @@ pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> 
     Ok(keep_in_doubt(disk, view, needed_bytes).unwrap_or_else(|fault| Kept::Skipped(fault.to_string())))
 }
 
-fn keep_in_doubt<D: Disk>(disk: &D, view: &View<D>, needed_bytes: u64) -> Result<Kept, Fault> {
+fn keep_in_doubt(disk: &dyn Disk, view: &View, needed_bytes: u64) -> Result<Kept, Fault> {
     let (plan, first) = (view.image()?, format!("{BEFORE_SNAPSHOT}/first.db"));
     let (dir, needed_bytes) = (disk::parent(BEFORE_SNAPSHOT), needed_bytes + plan.size_bytes());
     if let Some(free_bytes) = disk.free_bytes(dir).map_err(at(dir))?.filter(|free| *free < needed_bytes) {
@@ -105,7 +106,7 @@ fn keep_in_doubt<D: Disk>(disk: &D, view: &View<D>, needed_bytes: u64) -> Result
 
 /// Whether the image ends before the store, or has another last change up to the store's revision. A compaction may
 /// have removed that evidence.
-fn contradicts<D: Disk>(image: Reader<impl bolt::ReadAt>, view: &View<D>) -> Result<bool, Fault> {
+fn contradicts(image: Reader<'_>, view: &View) -> Result<bool, Fault> {
     let mut last = None;
     let metadata = image.rows(|row| {
         if row.revision.main <= view.revision() && !row.key.is_empty() {
@@ -122,7 +123,7 @@ fn contradicts<D: Disk>(image: Reader<impl bolt::ReadAt>, view: &View<D>) -> Res
 }
 
 /// Replaces the file at `path` atomically.
-fn write<D: Disk>(disk: &D, plan: &ImagePlan<D>, path: &str) -> Result<(), Fault> {
+fn write(disk: &dyn Disk, plan: &ImagePlan, path: &str) -> Result<(), Fault> {
     let part = format!("{BEFORE_SNAPSHOT}/part");
     let (file, mut len) = (files::create(disk, &part)?, 0);
     let written = plan.write(&mut |bytes| file.write_at(len, &[bytes]).map(|()| len += bytes.len() as u64));

@@ -22,11 +22,7 @@ use store::{Settings, Store};
 const APPLY_BATCH: usize = 1_000;
 
 /// Makes this member the only one, unless it already is.
-pub(crate) fn make_sole_member<D: Disk>(
-    log: &mut Log<D>,
-    store: &mut Store<D>,
-    recovered: &mut Recovered,
-) -> Result<(), Fault> {
+pub(crate) fn make_sole_member(log: &mut Log, store: &mut Store, recovered: &mut Recovered) -> Result<(), Fault> {
     let append = remove_others(recovered, store.applied().0, store.view().roster(), store.settings())?;
     if append.entries.is_empty() {
         log.append(&[append])?;
@@ -94,12 +90,12 @@ pub(crate) fn command(entry: &Entry) -> Option<Command> {
 }
 
 /// Shows Store the entries of its log before it applies them.
-pub(crate) fn foresee<D: Disk>(store: &mut Store<D>, entries: &[Entry]) {
+pub(crate) fn foresee(store: &mut Store, entries: &[Entry]) {
     store.foresee(entries.iter().cloned().map(store_entry));
 }
 
 /// The members that Store will have when it has applied `entries`.
-pub(super) fn store_roster_after<D: Disk>(store: &Store<D>, entries: &[Entry]) -> Roster {
+pub(super) fn store_roster_after(store: &Store, entries: &[Entry]) -> Roster {
     let (applied, _) = store.applied();
     let new = entries.iter().filter(|entry| entry.index > applied);
     roster_after(store.view().roster().clone(), new, store.settings())
@@ -131,7 +127,7 @@ pub(crate) fn check(
 }
 
 /// Applies the entries that Store has not applied yet.
-pub(crate) fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> {
+pub(crate) fn apply(store: &mut Store, entries: &[Entry]) -> Result<(), Fault> {
     let (applied, _) = store.applied();
     let new: Vec<store::Entry> =
         entries.iter().filter(|entry| entry.index > applied).cloned().map(store_entry).collect();

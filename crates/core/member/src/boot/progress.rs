@@ -35,7 +35,7 @@ pub struct Progress {
 
 impl Progress {
     /// The progress of a running member.
-    pub fn of<D: Disk>(disk: &D, identity: Identity, view: &View<D>) -> Progress {
+    pub fn of(disk: &dyn Disk, identity: Identity, view: &View) -> Progress {
         let is_only_voter = is_only_voter(view.roster(), identity.member_id);
         Progress { identity, applied: (view.applied(), view.term()), is_only_voter, is_synced: disk.syncs() }
     }
@@ -44,7 +44,7 @@ impl Progress {
     ///
     /// # Errors
     /// If a disk operation fails. The call can be repeated.
-    pub fn write<D: Disk>(&self, disk: &D) -> Result<(), Fault> {
+    pub fn write(&self, disk: &dyn Disk) -> Result<(), Fault> {
         let Progress { identity, applied: (index, term), is_only_voter, is_synced } = *self;
         let flags = if is_only_voter { ONLY_VOTER } else { 0 } | if is_synced { 0 } else { UNSYNCED };
         let mut bytes =
@@ -58,7 +58,7 @@ impl Progress {
     }
 
     /// The record, if it exists and is intact.
-    pub(crate) fn read<D: Disk>(disk: &D) -> Result<Option<Progress>, Fault> {
+    pub(crate) fn read(disk: &dyn Disk) -> Result<Option<Progress>, Fault> {
         if !files::exists(disk, PROGRESS)? {
             return Ok(None);
         }
@@ -86,14 +86,14 @@ impl Progress {
     }
 
     /// The record and a description of the loss, if this log has lost the entry.
-    pub(crate) fn missing_from<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<(Progress, String)>, Fault> {
+    pub(crate) fn missing_from(disk: &dyn Disk, log: &Recovered) -> Result<Option<(Progress, String)>, Fault> {
         let record = Progress::read(disk)?.filter(|it| it.identity == log.identity && it.is_beyond(log.end()));
         let (last, _) = log.end();
         Ok(record.map(|it| (it, format!("{LOG} ends at index {last}, but {PROGRESS} records index {}", it.applied.0))))
     }
 
     /// Whether the member on this disk may rely on finding the entry.
-    pub(crate) fn is_binding<D: Disk>(&self, disk: &D) -> bool {
+    pub(crate) fn is_binding(&self, disk: &dyn Disk) -> bool {
         self.is_synced && disk.syncs()
     }
 }
@@ -102,7 +102,7 @@ impl Progress {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn raise_commit<D: Disk>(disk: &D, log: &mut Recovered) -> Result<(), Fault> {
+pub fn raise_commit(disk: &dyn Disk, log: &mut Recovered) -> Result<(), Fault> {
     if let Some(Progress { identity, applied, .. }) = Progress::read(disk)?
         && identity == log.identity
         && log.entries.iter().any(|entry| (entry.index, entry.term) == applied)
@@ -116,7 +116,7 @@ pub fn raise_commit<D: Disk>(disk: &D, log: &mut Recovered) -> Result<(), Fault>
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn yield_to_stop<D: Disk>(disk: &D) -> Result<bool, Fault> {
+pub fn yield_to_stop(disk: &dyn Disk) -> Result<bool, Fault> {
     Ok(files::exists(disk, STOPPED)? && files::remove(disk, PROGRESS).map(|()| true)?)
 }
 
@@ -125,7 +125,7 @@ pub fn yield_to_stop<D: Disk>(disk: &D) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// [`Fault::Incomplete`] for such a directory, or if a disk operation fails.
-pub fn check_logs_exist<D: Disk>(disk: &D, identity: Identity, joins: bool) -> Result<Option<String>, Fault> {
+pub fn check_logs_exist(disk: &dyn Disk, identity: Identity, joins: bool) -> Result<Option<String>, Fault> {
     if files::exists(disk, crate::dirs::SETTING_ASIDE)? || Log::exists(disk, LOG)? || Store::exists(disk, STORE)? {
         return Ok(None);
     }

@@ -9,6 +9,7 @@ use crate::Fault;
 use crate::ids::Index;
 use disk::{Disk, DiskFile, LenientFile, OpenMode};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The file of a received snapshot.
 pub fn snapshot_path(index: Index) -> String {
@@ -26,7 +27,7 @@ pub fn sidecar_path(index: Index) -> String {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn begin_snapshot<D: Disk>(disk: &D, index: Index, number: u64) -> std::io::Result<(String, D::File)> {
+pub fn begin_snapshot(disk: &dyn Disk, index: Index, number: u64) -> std::io::Result<(String, Arc<dyn DiskFile>)> {
     disk.create_dir(dirs::SNAPSHOTS)?;
     let part = format!("{}.{number}.part", snapshot_path(index));
     let file = recreate(disk, &part)?;
@@ -41,7 +42,7 @@ pub fn begin_snapshot<D: Disk>(disk: &D, index: Index, number: u64) -> std::io::
 ///
 /// # Errors
 /// If a disk operation fails. Each name may then refer to the old or the new file.
-pub fn commit_snapshot<D: Disk>(disk: &D, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
+pub fn commit_snapshot(disk: &dyn Disk, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
     let sidecar_part = format!("{part}.beside");
     let file = recreate(disk, &sidecar_part)?;
     let written = file.write_at(0, &[&encode_sidecar(sidecar)]).and_then(|()| file.sync());
@@ -55,7 +56,7 @@ pub fn commit_snapshot<D: Disk>(disk: &D, part: &str, index: Index, sidecar: &[u
     disk.sync_dir(dirs::SNAPSHOTS)
 }
 
-fn recreate<D: Disk>(disk: &D, path: &str) -> std::io::Result<D::File> {
+fn recreate(disk: &dyn Disk, path: &str) -> std::io::Result<Arc<dyn DiskFile>> {
     disk.remove_if_exists(path)?;
     disk.open(path, OpenMode::Create)
 }
@@ -75,7 +76,7 @@ impl ReceivedSnapshots {
     ///
     /// # Errors
     /// If a disk operation fails.
-    pub fn add<D: Disk>(&mut self, disk: &D, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
+    pub fn add(&mut self, disk: &dyn Disk, part: &str, index: Index, sidecar: &[u8]) -> std::io::Result<()> {
         let named = commit_snapshot(disk, part, index, sidecar);
         match &named {
             Ok(()) => *self.0.entry(index).or_default() += 1,
@@ -91,7 +92,7 @@ impl ReceivedSnapshots {
     ///
     /// # Errors
     /// If a disk operation fails.
-    pub fn discard<D: Disk>(&mut self, disk: &D, index: Index, applied: Index) -> std::io::Result<()> {
+    pub fn discard(&mut self, disk: &dyn Disk, index: Index, applied: Index) -> std::io::Result<()> {
         // Store has removed the snapshots up to `applied` and will not install them, so their references no longer
         // count.
         self.0.retain(|&of, _| of > applied);
@@ -105,7 +106,7 @@ impl ReceivedSnapshots {
 }
 
 /// Reads a sidecar. A missing file counts as empty, because data directories of older versions have no empty sidecars.
-pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, Fault> {
+pub(super) fn read_sidecar(disk: &dyn Disk, index: Index) -> Result<Vec<u8>, Fault> {
     let path = sidecar_path(index);
     let fault = |source| Fault::Log { path: path.clone(), source };
     if !disk.exists(&path).map_err(fault)? {
@@ -122,7 +123,7 @@ pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, F
     Ok(bytes)
 }
 
-pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::File>, Fault> {
+pub(super) fn open_snapshot(disk: &dyn Disk, index: Index) -> Result<Image, Fault> {
     let path = snapshot_path(index);
     let file = disk.open(&path, OpenMode::Read).map_err(|error| {
         if error.kind() != std::io::ErrorKind::NotFound {
@@ -144,14 +145,14 @@ pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::
 ///
 /// # Errors
 /// If the snapshot is incomplete or differs from the one that was sent.
-pub fn check_image<D: Disk>(disk: &D, path: &str, sidecar: &[u8]) -> Result<(), Fault> {
+pub fn check_image(disk: &dyn Disk, path: &str, sidecar: &[u8]) -> Result<(), Fault> {
     let fault = |source| Fault::Log { path: path.to_owned(), source };
     let file = disk.open(path, OpenMode::Read).map_err(fault)?;
-    Ok(store::snapshot::check(Image(file), sidecar)?)
+    Ok(store::snapshot::check(&Image(file), sidecar)?)
 }
 
 /// Installs a received snapshot into a store elsewhere. Returns false for one from etcd, which has no checksum.
-pub(crate) fn install_verified<D: Disk>(disk: &D, store: &mut store::Store<D>, index: Index) -> Result<bool, Fault> {
+pub(crate) fn install_verified(disk: &dyn Disk, store: &mut store::Store, index: Index) -> Result<bool, Fault> {
     let (image, sidecar) = (open_snapshot(disk, index)?, read_sidecar(disk, index)?);
     if !store::snapshot::has_chain(&sidecar) {
         return Ok(false);
@@ -162,7 +163,7 @@ pub(crate) fn install_verified<D: Disk>(disk: &D, store: &mut store::Store<D>, i
 }
 
 /// Removes the received snapshots up to `index`.
-pub(crate) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fault> {
+pub(crate) fn sweep_snapshots(disk: &dyn Disk, index: Index) -> Result<(), Fault> {
     let fault = |source| Fault::Log { path: dirs::SNAPSHOTS.to_owned(), source };
     let names = match disk.list(dirs::SNAPSHOTS) {
         Ok(names) => names,
@@ -184,16 +185,16 @@ pub(crate) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fau
 }
 
 /// Removes the files of an unreferenced snapshot.
-fn discard_snapshot<D: Disk>(disk: &D, index: Index) -> std::io::Result<()> {
+fn discard_snapshot(disk: &dyn Disk, index: Index) -> std::io::Result<()> {
     let image = disk.remove_if_exists(&snapshot_path(index));
     let sidecar = disk.remove_if_exists(&sidecar_path(index));
     image.and(sidecar)
 }
 
 /// An open snapshot file, as bolt reads it.
-pub(crate) struct Image<F>(pub(crate) F);
+pub(crate) struct Image(pub(crate) Arc<dyn DiskFile>);
 
-impl<F: DiskFile> bolt::ReadAt for Image<F> {
+impl bolt::ReadAt for Image {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> std::io::Result<()> {
         let mut filled = 0;
         while filled < buffer.len() {

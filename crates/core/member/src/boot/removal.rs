@@ -16,7 +16,7 @@ use store::roster::{ChangeKind, Command};
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn record<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn record(disk: &dyn Disk) -> Result<(), Fault> {
     files::create_marker(disk, REMOVED)
 }
 
@@ -24,12 +24,12 @@ pub fn record<D: Disk>(disk: &D) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn forget<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn forget(disk: &dyn Disk) -> Result<(), Fault> {
     files::remove(disk, REMOVED)
 }
 
 /// Whether a removal is recorded, or one of the unconfirmed `entries` removes `me`.
-pub(super) fn is_possible<D: Disk>(disk: &D, me: MemberId, entries: &[Entry]) -> Result<bool, Fault> {
+pub(super) fn is_possible(disk: &dyn Disk, me: MemberId, entries: &[Entry]) -> Result<bool, Fault> {
     let removes_me = |change: Command| change.kind == ChangeKind::Remove && change.id == me;
     Ok(files::exists(disk, REMOVED)?
         || entries.iter().filter_map(|entry| Command::of(&store_entry(entry.clone()))).any(removes_me))

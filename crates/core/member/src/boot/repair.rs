@@ -58,7 +58,7 @@ pub fn is_needed_after(fault: &Fault) -> bool {
 ///
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
-pub fn repair<D: Disk>(disk: &D, options: &Options) -> Result<Outcome, Fault> {
+pub fn repair(disk: &dyn Disk, options: &Options) -> Result<Outcome, Fault> {
     let outcome = run(disk, options, None)?;
     if matches!(outcome, Outcome::NeedsImage { .. }) {
         // Those of interrupted attempts would fill the disk.
@@ -72,7 +72,7 @@ pub fn repair<D: Disk>(disk: &D, options: &Options) -> Result<Outcome, Fault> {
 ///
 /// # Errors
 /// [`store::Fault::Image`] if the image cannot be used. It is then removed. Otherwise as [`repair`].
-pub fn install_image<D: Disk>(disk: &D, options: &Options, index: Index, term: Term) -> Result<Report, Fault> {
+pub fn install_image(disk: &dyn Disk, options: &Options, index: Index, term: Term) -> Result<Report, Fault> {
     match run(disk, options, Some((index, term))) {
         Ok(Outcome::Repaired(report)) => Ok(report),
         Ok(Outcome::BeyondRepair { cause, .. }) => Err(Fault::incomplete(dirs::LOG, cause)),
@@ -83,8 +83,8 @@ pub fn install_image<D: Disk>(disk: &D, options: &Options, index: Index, term: T
 }
 
 /// If the disk is full, gives up the redundant files of earlier repairs, and then those of this one.
-fn run<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Result<Outcome, Fault> {
-    let mut remedies = [free_space::<D>, aside::drop_store::<D>].into_iter();
+fn run(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> Result<Outcome, Fault> {
+    let mut remedies = [free_space, aside::drop_store].into_iter();
     'attempts: loop {
         let plan = match decide(disk, options, image)? {
             Ok(plan) => plan,
@@ -109,7 +109,7 @@ fn run<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Re
     }
 }
 
-fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Result<Decision, Fault> {
+fn decide(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> Result<Decision, Fault> {
     // The id of these files is already removed. A repair of those that were not moved yet would revive a part of them.
     if files::exists(disk, dirs::SETTING_ASIDE)? {
         set_aside(disk)?;
@@ -135,7 +135,7 @@ fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) ->
     evidence.decide(options, settings)
 }
 
-fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
+fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
     let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight, dropped } = plan;
     crate::log::dropped::keep(disk, &dropped)?;
     // The next steps make the log look whole, so any doubt about its end must be recorded first.
@@ -151,13 +151,13 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
         let replaced = Log::supersede(disk, dirs::LOG, &log)?;
         archive.take_if(disk, dirs::LOG, |name| replaced.contains(&format!("{}/{name}", dirs::LOG)))?;
     }
-    let (mut log, mut recovered) = Log::open(disk.clone(), dirs::LOG, 0)?;
+    let (mut log, mut recovered) = Log::open(disk, dirs::LOG, 0)?;
     if kind != Kind::Wal {
         cut_store(disk, &archive, prefix.as_ref(), &lineage)?;
     }
     let resident_bytes = settings.resident_bytes.min(RESIDENT_BYTES_MAX);
     let open = if prefix.is_some() { Store::open } else { Store::create };
-    let mut store = open(disk.clone(), dirs::STORE, store::Settings { resident_bytes, hindsight, ..settings.clone() })?;
+    let mut store = open(disk, dirs::STORE, store::Settings { resident_bytes, hindsight, ..settings.clone() })?;
     check(disk, &store, &recovered)?;
     install_pending(disk, &mut store, &recovered)?;
     // Later entries stay in the log, but are not applied: a leader may still replace them.
@@ -176,7 +176,7 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
 }
 
 /// Moves everything after `prefix` to the archive.
-fn cut_store<D: Disk>(disk: &D, archive: &Archive, prefix: Option<&Prefix>, repaired: &Lineage) -> Result<(), Fault> {
+fn cut_store(disk: &dyn Disk, archive: &Archive, prefix: Option<&Prefix>, repaired: &Lineage) -> Result<(), Fault> {
     // The archive may have a damaged segment with the name of one that an interrupted attempt has written.
     for place in archive.places_of(dirs::STORE) {
         for name in files::list(disk, &place)?.iter().flatten().filter(|name| Survey::is_after(prefix, name)) {

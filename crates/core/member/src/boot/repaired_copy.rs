@@ -9,27 +9,31 @@ use crate::Fault;
 use crate::log::{Log, Recovered};
 
 /// Both logs as the next start would have them.
-pub struct RepairedCopy<D: Disk> {
+pub struct RepairedCopy {
     /// The state at the commit index.
-    pub store: Store<Overlay<D>>,
+    pub store: Store,
     /// The write-ahead log.
     pub recovered: Recovered,
     /// A description of the damage.
     pub cause: String,
 }
 
-impl<D: Disk> RepairedCopy<D> {
+impl RepairedCopy {
     /// Returns `None` if `fault` is not damage that the member's own files can repair.
     ///
     /// # Errors
     /// If a file cannot be read.
-    pub fn after(fault: &Fault, disk: &D, settings: Settings) -> Result<Option<RepairedCopy<D>>, Fault> {
+    pub fn after(fault: &Fault, disk: &dyn Disk, settings: Settings) -> Result<Option<RepairedCopy>, Fault> {
         if !repair::is_needed_after(fault) {
             return Ok(None);
         }
-        let (disk, options) = (Overlay::new(disk.clone()), Options { store: settings, ..Options::default() });
+        let (disk, options) = (Overlay::new(disk), Options { store: settings, ..Options::default() });
         let Outcome::Repaired(report) = repair::repair(&disk, &options)? else { return Ok(None) };
-        let (_, recovered) = Log::open(disk.clone(), dirs::LOG, 0)?;
-        Ok(Some(RepairedCopy { store: Store::open(disk, dirs::STORE, options.store)?, recovered, cause: report.cause }))
+        let (_, recovered) = Log::open(&disk, dirs::LOG, 0)?;
+        Ok(Some(RepairedCopy {
+            store: Store::open(&disk, dirs::STORE, options.store)?,
+            recovered,
+            cause: report.cause,
+        }))
     }
 }

@@ -17,14 +17,14 @@ use store::{RestoredCluster, Store};
 /// # Errors
 /// If a disk operation fails, the disk already holds a member, or the image is incomplete. The written files are then
 /// unusable.
-pub fn restore<D: Disk, S: ReadAt>(
-    disk: &D,
+pub fn restore(
+    disk: &dyn Disk,
     identity: Identity,
-    image: S,
+    image: &dyn ReadAt,
     beginning: &RestoredCluster,
     settings: store::Settings,
-) -> Result<Store<D>, Fault> {
-    let mut store = Store::create(disk.clone(), dirs::STORE, settings)?;
+) -> Result<Store, Fault> {
+    let mut store = Store::create(disk, dirs::STORE, settings)?;
     store.restore(image, beginning)?;
     let RestoredCluster { index, term, .. } = *beginning;
     let conf_state = raft_conf_state(&store.view().conf_state());
@@ -34,14 +34,14 @@ pub fn restore<D: Disk, S: ReadAt>(
 }
 
 /// Writes a log that starts at a position that the store has already reached.
-pub(crate) fn begin_log<D: Disk>(
-    disk: &D,
+pub(crate) fn begin_log(
+    disk: &dyn Disk,
     identity: Identity,
     position: SnapshotMeta,
     hard_state: HardState,
     entries: &[raft::Entry],
 ) -> Result<(), Fault> {
-    let mut log = Log::create(disk.clone(), dirs::LOG, identity, limits::LOG_SEGMENT_BYTES)?;
+    let mut log = Log::create(disk, dirs::LOG, identity, limits::LOG_SEGMENT_BYTES)?;
     let append = Append {
         mark: AppendMark::default(),
         entries: entries.to_vec(),

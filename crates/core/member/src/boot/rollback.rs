@@ -14,7 +14,7 @@ use disk::Disk;
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn mark<D: Disk>(disk: &D, Rollback { term, index }: Rollback) -> Result<(), Fault> {
+pub fn mark(disk: &dyn Disk, Rollback { term, index }: Rollback) -> Result<(), Fault> {
     files::write(disk, ROLLED_BACK, format!("{term} {index}\n").as_bytes())
 }
 
@@ -22,7 +22,7 @@ pub fn mark<D: Disk>(disk: &D, Rollback { term, index }: Rollback) -> Result<(),
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn is_marked<D: Disk>(disk: &D) -> Result<bool, Fault> {
+pub fn is_marked(disk: &dyn Disk) -> Result<bool, Fault> {
     files::exists(disk, ROLLED_BACK)
 }
 
@@ -30,13 +30,13 @@ pub fn is_marked<D: Disk>(disk: &D) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn clear<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn clear(disk: &dyn Disk) -> Result<(), Fault> {
     files::remove(disk, ROLLED_BACK)
 }
 
 /// Refuses a marked log, unless it has the entries again: the current files were put back, or a build that ignores the
 /// marker has caught up.
-pub(crate) fn check<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
+pub(crate) fn check(disk: &dyn Disk, log: &Recovered) -> Result<(), Fault> {
     if !is_marked(disk)? {
         return Ok(());
     }

@@ -28,7 +28,7 @@ pub(super) struct Tail {
 
 impl Tail {
     /// Changes nothing. Fails as [`check`] does if the logs have gone back to a time without other voters.
-    pub fn examine<D: Disk>(disk: &D, log: &Unopened, is_only_voter: bool, is_forced: bool) -> Result<Tail, Fault> {
+    pub fn examine(disk: &dyn Disk, log: &Unopened, is_only_voter: bool, is_forced: bool) -> Result<Tail, Fault> {
         let (recovered, end) = (&log.recovered, log.recovered.end());
         let (record, loss) = Progress::missing_from(disk, recovered)?.unzip();
         if is_only_voter && !is_forced {
@@ -46,17 +46,17 @@ impl Tail {
     }
 
     /// Keeps the evidence that resuming the log destroys.
-    pub fn before_resume<D: Disk>(&self, disk: &D) -> Result<(), Fault> {
+    pub fn before_resume(&self, disk: &dyn Disk) -> Result<(), Fault> {
         if self.is_suspect { mark(disk) } else { Ok(()) }
     }
 
     /// Whether the file had lost its preallocated end, which no torn write explains. `log` is the resumed one.
-    pub fn is_cut<D: Disk>(&self, log: &Log<D>) -> Result<bool, Fault> {
+    pub fn is_cut(&self, log: &Log) -> Result<bool, Fault> {
         Ok(self.is_flush && log.is_preallocated()?)
     }
 
     /// Returns the arguments for [`raft::Raft::doubt_tail`], if the member must wait for its peers.
-    pub fn after_resume<D: Disk>(&self, disk: &D, log: &Log<D>) -> Result<Option<(Index, Term)>, Fault> {
+    pub fn after_resume(&self, disk: &dyn Disk, log: &Log) -> Result<Option<(Index, Term)>, Fault> {
         mark_if_cut(disk, log, self.is_flush)?;
         if !files::exists(disk, TAIL_IN_DOUBT)? {
             return Ok(None);
@@ -78,7 +78,7 @@ pub(super) enum OnlyVoter {
 }
 
 /// Refuses a log that ends before `member/progress`, if the member was or is the only voter.
-pub(super) fn check<D: Disk>(disk: &D, log: &Recovered, only_voter: OnlyVoter) -> Result<(), Fault> {
+pub(super) fn check(disk: &dyn Disk, log: &Recovered, only_voter: OnlyVoter) -> Result<(), Fault> {
     match Progress::missing_from(disk, log)? {
         Some((record, loss)) if (only_voter == OnlyVoter::Now || record.is_only_voter) && record.is_binding(disk) => {
             let choices = "Put the current files back, restore a backup, or accept the loss and start once with --force-new-cluster";
@@ -90,7 +90,7 @@ pub(super) fn check<D: Disk>(disk: &D, log: &Recovered, only_voter: OnlyVoter) -
 
 /// Keeps the evidence that a repair destroys when it truncates or replaces the log. Returns the argument for
 /// [`mark_if_cut`].
-pub(super) fn before_repair<D: Disk>(disk: &D) -> Result<bool, Fault> {
+pub(super) fn before_repair(disk: &dyn Disk) -> Result<bool, Fault> {
     if stop::read(disk)?.is_some() {
         return Ok(false);
     }
@@ -102,11 +102,11 @@ pub(super) fn before_repair<D: Disk>(disk: &D) -> Result<bool, Fault> {
 }
 
 /// A file that has ended with its last record was cut, if this disk preallocates. Only the reopened `log` shows that.
-pub(super) fn mark_if_cut<D: Disk>(disk: &D, log: &Log<D>, was_flush: bool) -> Result<(), Fault> {
+pub(super) fn mark_if_cut(disk: &dyn Disk, log: &Log, was_flush: bool) -> Result<(), Fault> {
     if was_flush && log.is_preallocated()? { mark(disk) } else { Ok(()) }
 }
 
-fn mark<D: Disk>(disk: &D) -> Result<(), Fault> {
+fn mark(disk: &dyn Disk) -> Result<(), Fault> {
     if !files::exists(disk, TAIL_IN_DOUBT)? {
         return files::write(disk, TAIL_IN_DOUBT, b"");
     }
@@ -118,7 +118,7 @@ fn mark<D: Disk>(disk: &D) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
-pub fn conclude<D: Disk>(disk: &D, doubt: Doubt) -> Result<(), Fault> {
+pub fn conclude(disk: &dyn Disk, doubt: Doubt) -> Result<(), Fault> {
     match doubt {
         Doubt::Waiting => Ok(()),
         Doubt::Settled => files::remove(disk, TAIL_IN_DOUBT),
@@ -137,17 +137,17 @@ pub fn conclude<D: Disk>(disk: &D, doubt: Doubt) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn possible_loss<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<String>, Fault> {
+pub fn possible_loss(disk: &dyn Disk, log: &Recovered) -> Result<Option<String>, Fault> {
     let loss = Progress::missing_from(disk, log)?.map(|(_, loss)| loss);
     Ok(loss.or(is_unsettled(disk)?.then(|| "a crash has torn the end of its log".to_owned())))
 }
 
 /// Whether a start has found that the log may have lost entries, and no peer has shown otherwise.
-pub(crate) fn is_unsettled<D: Disk>(disk: &D) -> Result<bool, Fault> {
+pub(crate) fn is_unsettled(disk: &dyn Disk) -> Result<bool, Fault> {
     Ok(files::exists(disk, TAIL_IN_DOUBT)? || files::exists(disk, POSSIBLE_LOSS)?)
 }
 
 /// Removes what describes a log that is gone.
-pub(crate) fn forget<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub(crate) fn forget(disk: &dyn Disk) -> Result<(), Fault> {
     [PROGRESS, TAIL_IN_DOUBT, POSSIBLE_LOSS].iter().try_for_each(|path| files::remove(disk, path))
 }

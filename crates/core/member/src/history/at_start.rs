@@ -20,12 +20,12 @@ pub struct AtStart {
 
 impl AtStart {
     /// The entries that the member knows to be committed.
-    pub fn lineage<'a, D: Disk>(&'a self, view: &'a View<D>) -> &'a Lineage {
+    pub fn lineage<'a>(&'a self, view: &'a View) -> &'a Lineage {
         if view.applied() < self.committed.applied { &self.committed } else { view.lineage() }
     }
 
     /// The present card of the member.
-    pub fn card<D: Disk>(&self, view: &View<D>, status: &Status) -> Card {
+    pub fn card(&self, view: &View, status: &Status) -> Card {
         let (id, has_leader) = (status.id, status.has_live_leader());
         let mut card = Card::new(id, self.lineage(view).clone(), view.roster());
         card.has_leader = has_leader;

@@ -16,7 +16,7 @@ use store::Lineage;
 ///
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
-pub fn update<D: Disk>(disk: &D, written: &mut Option<Lineage>, lineage: &Lineage) -> Result<(), Fault> {
+pub fn update(disk: &dyn Disk, written: &mut Option<Lineage>, lineage: &Lineage) -> Result<(), Fault> {
     if lineage.applied > Index(0) && written.as_ref().is_none_or(|written| !written.has_marks_of(lineage)) {
         files::replace(disk, LINEAGE, line(&lineage.to_string()).as_bytes())?;
         *written = Some(lineage.clone());
@@ -25,14 +25,14 @@ pub fn update<D: Disk>(disk: &D, written: &mut Option<Lineage>, lineage: &Lineag
 }
 
 /// The copy, if it is readable and intact.
-pub fn read<D: Disk>(disk: &D) -> Option<Lineage> {
+pub fn read(disk: &dyn Disk) -> Option<Lineage> {
     let bytes = files::read(disk, LINEAGE).ok()?;
     let (text, _) = str::from_utf8(&bytes).ok()?.split_once(' ')?;
     text.parse().ok().filter(|_| line(text).as_bytes() == bytes)
 }
 
 /// The copy for a `store` that this log continues. A power loss can leave the store behind the copy.
-pub(crate) fn read_for<D: Disk>(disk: &D, store: &Lineage, log: &[Entry]) -> Option<Lineage> {
+pub(crate) fn read_for(disk: &dyn Disk, store: &Lineage, log: &[Entry]) -> Option<Lineage> {
     let saved = read(disk)?;
     let is_logged = log.iter().any(|entry| (entry.index, entry.term) == (saved.applied, saved.term));
     Some(if is_logged && store.applied < saved.applied { saved.back_to(store) } else { saved })
@@ -40,14 +40,14 @@ pub(crate) fn read_for<D: Disk>(disk: &D, store: &Lineage, log: &[Entry]) -> Opt
 
 /// Drops the marks of the copy, before a snapshot without any replaces the store. They may not be those of the
 /// snapshot. Returns what remains.
-pub(crate) fn keep_origin<D: Disk>(disk: &D) -> Result<Option<Lineage>, Fault> {
+pub(crate) fn keep_origin(disk: &dyn Disk) -> Result<Option<Lineage>, Fault> {
     let Some(origin) = read(disk).map(|saved| saved.shortened(0)) else { return Ok(None) };
     update(disk, &mut None, &origin)?;
     Ok(Some(origin))
 }
 
 /// Removes the copy with the data that it describes.
-pub(crate) fn forget<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub(crate) fn forget(disk: &dyn Disk) -> Result<(), Fault> {
     files::remove(disk, LINEAGE)
 }
 

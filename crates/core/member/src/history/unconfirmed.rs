@@ -21,7 +21,7 @@ pub const MINUTES_MAX: u64 = 24 * 60;
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn record<D: Disk>(disk: &D, minutes: u64) -> Result<(), Fault> {
+pub fn record(disk: &dyn Disk, minutes: u64) -> Result<(), Fault> {
     files::replace(disk, UNCONFIRMED, format!("{minutes}\n").as_bytes())
 }
 
@@ -29,7 +29,7 @@ pub fn record<D: Disk>(disk: &D, minutes: u64) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn minutes<D: Disk>(disk: &D) -> Result<Option<u64>, Fault> {
+pub fn minutes(disk: &dyn Disk) -> Result<Option<u64>, Fault> {
     let read = files::exists(disk, UNCONFIRMED)?.then(|| files::read(disk, UNCONFIRMED)).transpose()?;
     Ok(read.map(|text| String::from_utf8_lossy(&text).trim().parse().unwrap_or(0)))
 }
@@ -38,7 +38,7 @@ pub fn minutes<D: Disk>(disk: &D) -> Result<Option<u64>, Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn confirm<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn confirm(disk: &dyn Disk) -> Result<(), Fault> {
     files::remove(disk, UNCONFIRMED)
 }
 

@@ -41,7 +41,7 @@ struct Slice {
     reached: i64,
 }
 
-impl<D: Disk> Hub<D> {
+impl Hub {
     /// Whether [`Hub::catch_up`] has something to do now.
     pub fn has_work(&self) -> bool {
         self.lags() || self.ready.iter().any(|&stream| self.is_ready(stream))
@@ -147,14 +147,14 @@ impl<D: Disk> Hub<D> {
     }
 
     /// The next changes for the watchers of one range, if they can be found without reading others.
-    fn history_of(&self, group: &[WatcherId]) -> Option<History<D>> {
+    fn history_of(&self, group: &[WatcherId]) -> Option<History> {
         let watcher = &self.watchers[&group[0]];
         let keys = KeyRange::from_wire(&watcher.key, watcher.end.range_end());
         self.view.history_of(keys, self.first_cursor(group)?, self.settings.catch_up_revisions as usize)
     }
 
     /// Delivers one slice of `history` to these watchers. Returns its cost in bytes.
-    fn read_slice(&mut self, reading: &[WatcherId], mut history: History<D>) -> Result<usize, Fault> {
+    fn read_slice(&mut self, reading: &[WatcherId], mut history: History) -> Result<usize, Fault> {
         let (current, events_before) = (self.view.revision(), self.events);
         let slice = self.gather(reading, &mut history)?;
         let bytes = slice.bytes.max(history.read_bytes());
@@ -165,7 +165,7 @@ impl<D: Disk> Hub<D> {
 
     /// Reads `history`, or a part of it if a limit is reached. A revision that exceeds the byte limit, or is long for any
     /// watcher, is a slice of its own.
-    fn gather(&self, reading: &[WatcherId], history: &mut History<D>) -> Result<Slice, Fault> {
+    fn gather(&self, reading: &[WatcherId], history: &mut History) -> Result<Slice, Fault> {
         let mut slice = Slice { gathered: BTreeMap::new(), bytes: 0, revisions: None, reached: history.upto() };
         let bytes_max = self.settings.catch_up_bytes.min(limits::WATCH_INLINE_BYTES_MAX);
         let inline_bytes_max = reading.iter().map(|id| self.inline_bytes_max(id.0)).min().unwrap_or(0);

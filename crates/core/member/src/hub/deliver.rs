@@ -9,7 +9,7 @@ use store::Events;
 /// A revision with more matches than this, plus two for each watcher, is searched once for each watcher instead.
 const MATCHES_MAX: usize = 1 << 16;
 
-impl<D: Disk> Hub<D> {
+impl Hub {
     /// Sends one revision to all matching synced watchers.
     pub(super) fn notify_synced(&mut self, change: &Events) -> Result<(), Fault> {
         let mut selector = Selector::new(change, self.settings.inline_events);

@@ -63,12 +63,7 @@ impl LongEvents {
     ///
     /// # Errors
     /// If history cannot be read.
-    pub fn read<D: Disk>(
-        &mut self,
-        view: &View<D>,
-        bytes: usize,
-        mut each: impl FnMut(Delivered),
-    ) -> Result<Stop, Fault> {
+    pub fn read(&mut self, view: &View, bytes: usize, mut each: impl FnMut(Delivered)) -> Result<Stop, Fault> {
         let (mut passed, mut skipped) = (0, 0);
         for found in view.events_from(self.span.first) {
             let (main, event) = found?;

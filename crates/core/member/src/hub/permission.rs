@@ -6,7 +6,7 @@ use store::auth::{Caller, Operation};
 use store::{Refusal, View};
 
 /// Returns the name of the caller, who may read the watched range.
-pub(super) fn check<D: Disk>(view: &View<D>, caller: Caller, request: &WatchCreateRequest) -> Result<String, Refusal> {
+pub(super) fn check(view: &View, caller: Caller, request: &WatchCreateRequest) -> Result<String, Refusal> {
     let key = if request.key.is_empty() { b"\0" } else { &request.key[..] };
     view.may(&caller, Operation::Read { key, range_end: &request.range_end })?;
     Ok(caller.user)

@@ -40,9 +40,9 @@ impl<'a> Selector<'a> {
     }
 
     /// Selects the events at `positions`, which ascend and which `watcher` wants. They are inline up to `bytes_max`.
-    pub fn at<D: Disk>(
+    pub fn at(
         &mut self,
-        view: &View<D>,
+        view: &View,
         watcher: &Watcher,
         positions: &[usize],
         bytes_max: usize,
@@ -56,7 +56,7 @@ impl<'a> Selector<'a> {
     }
 
     /// Like [`Selector::at`], but finds the positions by binary search.
-    pub fn search<D: Disk>(&mut self, view: &View<D>, watcher: &Watcher, bytes_max: usize) -> Result<Selected, Fault> {
+    pub fn search(&mut self, view: &View, watcher: &Watcher, bytes_max: usize) -> Result<Selected, Fault> {
         let events = &self.change.events;
         let [puts, deletions] = self.by_key.get_or_insert_with(|| {
             [EventKind::Put, EventKind::Delete].map(|kind| {
@@ -85,7 +85,7 @@ impl<'a> Selector<'a> {
     }
 
     /// The event at `position`, with its previous value if `watcher` wants it.
-    pub fn event<D: Disk>(&mut self, view: &View<D>, watcher: &Watcher, position: usize) -> Result<Delivered, Fault> {
+    pub fn event(&mut self, view: &View, watcher: &Watcher, position: usize) -> Result<Delivered, Fault> {
         let event = &self.change.events[position];
         if !watcher.previous || event.created {
             return Ok(Delivered::new(event, None));
@@ -100,9 +100,9 @@ impl<'a> Selector<'a> {
     }
 
     /// The events at `positions`; `None` if they exceed a limit.
-    fn inline<D: Disk>(
+    fn inline(
         &mut self,
-        view: &View<D>,
+        view: &View,
         watcher: &Watcher,
         positions: &[usize],
         bytes_max: usize,

@@ -25,8 +25,8 @@ const STREAM: StreamId = 1;
 /// A Store, its Hub, and the responses that the streams have received.
 struct Fixture {
     disk: SimDisk,
-    store: Store<SimDisk>,
-    hub: Hub<SimDisk>,
+    store: Store,
+    hub: Hub,
     responses: Vec<(StreamId, Response)>,
     /// Whether the streams read their responses and return credit.
     reads: bool,
@@ -40,7 +40,7 @@ impl Fixture {
     /// An empty store and one open stream that reads.
     fn new() -> Fixture {
         let disk = SimDisk::new(3, SimFaults::default());
-        let store = Store::create(disk.clone(), "store", settings()).expect("the store is created");
+        let store = Store::create(&disk, "store", settings()).expect("the store is created");
         let hub_settings = Settings::new(INTERVAL_MS, FRAGMENT_BYTES);
         let mut hub = Hub::new(hub_settings, store.view());
         hub.open(STREAM);

@@ -5,7 +5,7 @@ use crate::limits;
 use disk::Disk;
 use std::ops::Bound::{Excluded, Included};
 
-impl<D: Disk> Hub<D> {
+impl Hub {
     /// Whether a stream has watchers that are behind.
     pub(super) fn is_behind(&self, stream: StreamId) -> bool {
         self.behind.range(watchers_of(stream)).next().is_some()

@@ -320,7 +320,7 @@ impl<A> LeaseDriver<A> {
 }
 
 /// Returns the leases of a store, as input for [`LeaseDriver::reset`].
-pub fn leases_of<D: disk::Disk>(view: &View<D>) -> impl Iterator<Item = Granted> {
+pub fn leases_of(view: &View) -> impl Iterator<Item = Granted> {
     view.leases().map(|(id, lease)| Granted {
         id,
         ttl_seconds: lease.ttl_seconds(),

@@ -31,7 +31,7 @@ pub fn path_of(entries: &[Entry]) -> Option<String> {
 ///
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
-pub fn reserve<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn reserve(disk: &dyn Disk) -> Result<(), Fault> {
     let free_bytes = disk.free_bytes(disk::parent(RESERVE)).map_err(at(RESERVE))?;
     // Opening the file for writing separates it from a copy with hard links.
     let len = || disk.open(RESERVE, OpenMode::ReadWrite).and_then(|file| file.len()).unwrap_or(0);
@@ -45,7 +45,7 @@ pub fn reserve<D: Disk>(disk: &D) -> Result<(), Fault> {
 }
 
 /// Writes the file for `entries` durably. The call can be repeated.
-pub(crate) fn keep<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), Fault> {
+pub(crate) fn keep(disk: &dyn Disk, entries: &[Entry]) -> Result<(), Fault> {
     let Some(path) = path_of(entries) else { return Ok(()) };
     if files::exists(disk, &path)? {
         // An attempt that is repeated on a full disk must not need the space twice.
@@ -53,11 +53,11 @@ pub(crate) fn keep<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), Fault> {
     }
     let has_space = disk.rename(RESERVE, TEMPORARY).is_ok() || files::exists(disk, TEMPORARY)?;
     let file = disk.open(TEMPORARY, if has_space { OpenMode::ReadWrite } else { OpenMode::Create });
-    file.and_then(|file| write(&file, entries)).map_err(at(TEMPORARY))?;
+    file.and_then(|file| write(&*file, entries)).map_err(at(TEMPORARY))?;
     files::rename(disk, TEMPORARY, &path)
 }
 
-fn write(file: &impl DiskFile, entries: &[Entry]) -> std::io::Result<()> {
+fn write(file: &dyn DiskFile, entries: &[Entry]) -> std::io::Result<()> {
     let (mut part, mut offset, mut checksum) = (MAGIC.to_vec(), 0, 0);
     for entry in entries {
         if part.len() >= WRITE_BYTES {
@@ -79,7 +79,7 @@ fn write(file: &impl DiskFile, entries: &[Entry]) -> std::io::Result<()> {
 ///
 /// # Errors
 /// If their directory cannot be listed.
-pub fn pattern<D: Disk>(disk: &D) -> Result<Option<String>, Fault> {
+pub fn pattern(disk: &dyn Disk) -> Result<Option<String>, Fault> {
     let dir = disk::parent(DROPPED);
     let names = files::list(disk, dir)?.unwrap_or_default();
     Ok(names.iter().any(|name| format!("{dir}/{name}").starts_with(DROPPED)).then(|| format!("{DROPPED}*")))

@@ -56,7 +56,7 @@ pub enum Record {
 }
 
 /// Appends all frames with one write.
-pub(super) fn write<F: DiskFile>(writer: &mut SegmentWriter<F>, frames: &[Frame<'_>]) -> std::io::Result<()> {
+pub(super) fn write(writer: &mut SegmentWriter, frames: &[Frame<'_>]) -> std::io::Result<()> {
     // Fixed-size parts first, so that the slices below can borrow them.
     let heads: Vec<[u8; 25]> = frames.iter().map(head).collect();
     let parts: Vec<(u8, [&[u8]; 2])> = frames

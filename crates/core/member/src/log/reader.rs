@@ -14,22 +14,23 @@ use raft::{Entry, Fetch};
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 /// The number of remembered cursors. They cover the entries in flight to several members.
 const CURSORS_MAX: usize = 64;
 
 /// Executes the fetches of raft.
-pub struct LogReader<D: Disk> {
-    disk: D,
+pub struct LogReader {
+    disk: Arc<dyn Disk>,
     dir: String,
     /// Recently read entries, each range with a place shortly before them. A fetch without a cursor scans a segment.
     cursors: VecDeque<(RangeInclusive<Index>, Tail)>,
 }
 
-impl<D: Disk> LogReader<D> {
+impl LogReader {
     /// A reader of the log in `dir`.
-    pub fn new(disk: D, dir: &str) -> LogReader<D> {
-        LogReader { disk, dir: dir.to_owned(), cursors: VecDeque::new() }
+    pub fn new(disk: &dyn Disk, dir: &str) -> LogReader {
+        LogReader { disk: disk.shared(), dir: dir.to_owned(), cursors: VecDeque::new() }
     }
 
     /// Returns the first entries of `fetch`: at least one, and no more after they have reached its byte limit. Returns
@@ -63,14 +64,14 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// Returns a reader that stands before the entry at `index`.
-    fn find(&self, index: Index) -> Result<Option<SegmentReader<D::File>>, Fault> {
+    fn find(&self, index: Index) -> Result<Option<SegmentReader>, Fault> {
         if let Some((_, tail)) = self.cursors.iter().rfind(|(range, _)| range.contains(&index))
             && let Some(mut reader) = self.open(tail.header.sequence)?
         {
             reader.seek(*tail);
             return Ok(Some(reader));
         }
-        let newest = sequences(&self.disk, &self.dir)?.last().copied().unwrap_or(0);
+        let newest = sequences(&*self.disk, &self.dir)?.last().copied().unwrap_or(0);
         for sequence in (0..=newest).rev() {
             let Some(mut reader) = self.open(sequence)? else { break };
             // The second frame records where the log ended when this segment began.
@@ -85,9 +86,9 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// Opens a segment under either name, in the order in which it has them.
-    fn open(&self, sequence: u64) -> Result<Option<SegmentReader<D::File>>, Fault> {
+    fn open(&self, sequence: u64) -> Result<Option<SegmentReader>, Fault> {
         for path in [path_of(&self.dir, sequence), retained_path_of(&self.dir, sequence)] {
-            match SegmentReader::open(&self.disk, &path, SegmentPosition::Sealed) {
+            match SegmentReader::open(&*self.disk, &path, SegmentPosition::Sealed) {
                 Err(SegmentError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
                 opened => return Ok(Some(opened?)),
             }

@@ -31,7 +31,7 @@ impl Recovered {
 }
 
 /// Sequence numbers of the segments in `dir`, ascending.
-pub(super) fn sequences<D: Disk>(disk: &D, dir: &str) -> Result<Vec<u64>, Fault> {
+pub(super) fn sequences(disk: &dyn Disk, dir: &str) -> Result<Vec<u64>, Fault> {
     let names = match disk.list(dir) {
         Ok(names) => names,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -48,7 +48,7 @@ pub(super) fn sequences<D: Disk>(disk: &D, dir: &str) -> Result<Vec<u64>, Fault>
 
 /// Returns the identity of the log in `dir`, if there is a log. Reads only the beginning of the newest segment, and
 /// repairs nothing.
-pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>, Fault> {
+pub(super) fn identity(disk: &dyn Disk, dir: &str) -> Result<Option<Identity>, Fault> {
     let Some(&newest) = sequences(disk, dir)?.last() else { return Ok(None) };
     let path = path_of(dir, newest);
     let mut reader = SegmentReader::open(disk, &path, SegmentPosition::Last)?;
@@ -82,7 +82,7 @@ impl Unopened {
     }
 }
 
-pub(super) fn read<D: Disk>(disk: &D, dir: &str) -> Result<Unopened, Fault> {
+pub(super) fn read(disk: &dyn Disk, dir: &str) -> Result<Unopened, Fault> {
     let sequences = sequences(disk, dir)?;
     let Some((&newest, older)) = sequences.split_last() else {
         return Err(Fault::Mismatch(format!("{dir} holds no write-ahead log")));
@@ -141,9 +141,9 @@ struct Replay {
 }
 
 impl Replay {
-    fn segment<D: Disk>(
+    fn segment(
         &mut self,
-        disk: &D,
+        disk: &dyn Disk,
         dir: &str,
         sequence: u64,
         segment_position: SegmentPosition,

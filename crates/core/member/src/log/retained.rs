@@ -43,21 +43,21 @@ impl Retained {
     }
 
     /// Whether the oldest segment is no longer needed, or must go to meet the limits.
-    pub fn has_surplus<D: Disk>(&self, disk: &D, dir: &str, release: &Release) -> bool {
+    pub fn has_surplus(&self, disk: &dyn Disk, dir: &str, release: &Release) -> bool {
         let Some((oldest, _)) = self.0.front() else { return false };
         let free_bytes = || disk.free_bytes(dir).ok().flatten().unwrap_or(u64::MAX);
         oldest.last_index <= release.retained_after || self.bytes() > release.retained_bytes_max.min(free_bytes())
     }
 
     /// Deletes the `count` oldest segments, or all if there are fewer.
-    pub fn remove<D: Disk>(&mut self, disk: &D, dir: &str, count: usize) -> Result<(), Fault> {
+    pub fn remove(&mut self, disk: &dyn Disk, dir: &str, count: usize) -> Result<(), Fault> {
         let mut oldest = self.0.drain(..count.min(self.0.len()));
         oldest.try_for_each(|(segment, _)| remove(disk, dir, retained_path_of(dir, segment.sequence)))
     }
 }
 
 /// Deletes the segments that an earlier process has retained.
-pub(super) fn remove_leftovers<D: Disk>(disk: &D, dir: &str) -> Result<(), Fault> {
+pub(super) fn remove_leftovers(disk: &dyn Disk, dir: &str) -> Result<(), Fault> {
     let names = disk.list(dir).map_err(|source| Fault::Log { path: dir.to_owned(), source })?;
     names
         .iter()
@@ -66,6 +66,6 @@ pub(super) fn remove_leftovers<D: Disk>(disk: &D, dir: &str) -> Result<(), Fault
 }
 
 /// The space may count as free only when the removal is durable.
-fn remove<D: Disk>(disk: &D, dir: &str, path: String) -> Result<(), Fault> {
+fn remove(disk: &dyn Disk, dir: &str, path: String) -> Result<(), Fault> {
     disk.remove_if_exists(&path).and_then(|()| disk.sync_dir(dir)).map_err(|source| Fault::Log { path, source })
 }

@@ -43,7 +43,7 @@ pub enum Hidden {
 ///
 /// # Errors
 /// If a disk operation fails. [`Fault::is_damage`] means that a file belongs to another log, program or version.
-pub fn scan<D: Disk>(disk: &D, dir: &str, mut visit: impl FnMut(Scanned)) -> Result<(), Fault> {
+pub fn scan(disk: &dyn Disk, dir: &str, mut visit: impl FnMut(Scanned)) -> Result<(), Fault> {
     let sequences = sequences(disk, dir)?;
     let gap = |sequence, offset, hides| Scanned::Gap { path: path_of(dir, sequence), offset, hides };
     // The number, the end and the last chain value of the previous segment.
@@ -95,7 +95,7 @@ pub fn scan<D: Disk>(disk: &D, dir: &str, mut visit: impl FnMut(Scanned)) -> Res
 
 /// The last entry of the log, unless a torn tail or a cut can hide later ones. The open segment is preallocated, so a
 /// file that ends with a record was cut or has lost its successor.
-pub(crate) fn intact_end<D: Disk>(disk: &D, dir: &str) -> Result<Option<(Index, Term)>, Fault> {
+pub(crate) fn intact_end(disk: &dyn Disk, dir: &str) -> Result<Option<(Index, Term)>, Fault> {
     let End { last, is_flush } = scan_end(disk, dir)?;
     Ok(last.filter(|_| !is_flush))
 }
@@ -108,7 +108,7 @@ pub(crate) struct End {
     pub is_flush: bool,
 }
 
-pub(crate) fn scan_end<D: Disk>(disk: &D, dir: &str) -> Result<End, Fault> {
+pub(crate) fn scan_end(disk: &dyn Disk, dir: &str) -> Result<End, Fault> {
     let Some(path) = sequences(disk, dir)?.pop().map(|sequence| path_of(dir, sequence)) else {
         return Ok(End { last: None, is_flush: false });
     };

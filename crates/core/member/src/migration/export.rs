@@ -34,11 +34,11 @@ const STAGED: &str = ".staged";
 const STAGED_DATABASE: &str = "member/snap/db.staged";
 
 /// What [`stage`] has written.
-pub struct Staged<D: Disk> {
+pub struct Staged {
     /// The member and its cluster.
     pub identity: Identity,
     /// The state in the database.
-    pub view: View<Overlay<D>>,
+    pub view: View,
     /// The term, the vote and the commit index.
     pub hard_state: HardState,
     /// The number of entries after the database.
@@ -53,7 +53,7 @@ pub struct Staged<D: Disk> {
 ///
 /// # Errors
 /// If a disk operation fails, the data is damaged, or the member is not part of a cluster. The member can still run.
-pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, Fault> {
+pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault> {
     let mut damage = None;
     let (store, recovered) = open(disk).or_else(|fault| {
         let RepairedCopy { store, recovered, cause } = repair(disk, &fault)?.ok_or(fault)?;
@@ -99,7 +99,7 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn commit<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn commit(disk: &dyn Disk) -> Result<(), Fault> {
     files::rename(disk, STAGED_DATABASE, EXPORTED_DATABASE)
 }
 
@@ -107,7 +107,7 @@ pub fn commit<D: Disk>(disk: &D) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails, or the log was staged in another directory. The call can be repeated.
-pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
+pub fn finish(disk: &dyn Disk) -> Result<String, Fault> {
     for path in staged(disk)? {
         files::rename(disk, &path, path.trim_end_matches(STAGED))?;
     }
@@ -141,11 +141,11 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn discard<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn discard(disk: &dyn Disk) -> Result<(), Fault> {
     staged(disk)?.iter().try_for_each(|path| files::remove(disk, path))
 }
 
-fn staged<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
+fn staged(disk: &dyn Disk) -> Result<Vec<String>, Fault> {
     let mut paths = Vec::new();
     for dir in [dirs::SNAPSHOTS, WAL] {
         let names = files::list(disk, dir)?.into_iter().flatten();
@@ -155,31 +155,31 @@ fn staged<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
 }
 
 /// Opens both logs. Changes stay in memory, because the member's flags are unknown here, and it may still run again.
-fn open<D: Disk>(disk: &D) -> Result<(Store<Overlay<D>>, Recovered), Fault> {
+fn open(disk: &dyn Disk) -> Result<(Store, Recovered), Fault> {
     boot::repair::check_complete(disk)?;
-    let (_, recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
+    let (_, recovered) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
     // etcd knows neither record, and would run without acknowledged entries.
     boot::rollback::check(disk, &recovered)?;
     boot::repair::check_stop(disk, &recovered)?;
-    let open = || Store::open(Overlay::new(disk.clone()), dirs::STORE, Settings::default());
+    let open = || Store::open(&Overlay::new(disk), dirs::STORE, Settings::default());
     let mut store = open()?;
     boot::check(disk, &store, &recovered)?;
     if recovered.base.0 > store.applied().0 {
         drop(store);
-        boot::install_pending(disk, &mut Store::open(disk.clone(), dirs::STORE, Settings::default())?, &recovered)?;
+        boot::install_pending(disk, &mut Store::open(disk, dirs::STORE, Settings::default())?, &recovered)?;
         store = open()?;
     }
     Ok((store, recovered))
 }
 
 /// Repairs both logs in memory, unless the result depends on `--max-learners`.
-fn repair<D: Disk>(disk: &D, fault: &Fault) -> Result<Option<RepairedCopy<D>>, Fault> {
+fn repair(disk: &dyn Disk, fault: &Fault) -> Result<Option<RepairedCopy>, Fault> {
     let with = |learners_max| RepairedCopy::after(fault, disk, Settings { learners_max, ..Settings::default() });
     let Some(roster) = with(usize::MAX)?.map(|copy| copy.store.view().roster().clone()) else { return Ok(None) };
     Ok(with(1)?.filter(|copy| *copy.store.view().roster() == roster))
 }
 
-fn apply_committed<D: Disk>(mut store: Store<D>, mut recovered: Recovered) -> Result<(Store<D>, Recovered), Fault> {
+fn apply_committed(mut store: Store, mut recovered: Recovered) -> Result<(Store, Recovered), Fault> {
     let Recovered { base: (base, base_term), entries, hard_state, .. } = &mut recovered;
     hard_state.commit = hard_state.commit.max(store.applied().0);
     // A crash can keep the entries of a new term and lose the hard state that follows them.
@@ -203,7 +203,7 @@ fn apply_committed<D: Disk>(mut store: Store<D>, mut recovered: Recovered) -> Re
     Ok((store, recovered))
 }
 
-fn write<D: Disk>(disk: &D, staged: &Staged<D>, tail: Vec<Entry>, report: &dyn Fn(Progress)) -> Result<(), Fault> {
+fn write(disk: &dyn Disk, staged: &Staged, tail: Vec<Entry>, report: &dyn Fn(Progress)) -> Result<(), Fault> {
     let Staged { identity, view, hard_state, .. } = staged;
     let plan = view.image()?;
     let snapshot =
@@ -216,10 +216,10 @@ fn write<D: Disk>(disk: &D, staged: &Staged<D>, tail: Vec<Entry>, report: &dyn F
     files::write(disk, &format!("{}{STAGED}", snap::path(&snapshot)), &snap::encode(&snapshot, v2_store.clone()))?;
     write_database(disk, &plan, report)?;
     // The v2 store has the member's hash chain, which covers all replicated state.
-    Ok(store::snapshot::check(Metered::new(source::open(disk, STAGED_DATABASE)?, "verifying", report), &v2_store)?)
+    Ok(store::snapshot::check(&Metered::new(source::open(disk, STAGED_DATABASE)?, "verifying", report), &v2_store)?)
 }
 
-fn write_database<D: Disk>(disk: &D, plan: &ImagePlan<Overlay<D>>, report: &dyn Fn(Progress)) -> Result<(), Fault> {
+fn write_database(disk: &dyn Disk, plan: &ImagePlan, report: &dyn Fn(Progress)) -> Result<(), Fault> {
     let needed = plan.size_bytes();
     if let Some(free) = disk.free_bytes(dirs::SNAPSHOTS).map_err(at(dirs::SNAPSHOTS))?.filter(|free| *free < needed) {
         return Err(Fault::Mismatch(format!(

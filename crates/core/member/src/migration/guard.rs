@@ -25,7 +25,7 @@ Return to etcd: stop the member, then run Quorate's
 ///
 /// # Errors
 /// If a disk operation fails, or etcd's database is in its place.
-pub fn place<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn place(disk: &dyn Disk) -> Result<(), Fault> {
     disk.create_dir(DATABASE).map_err(at(DATABASE))?;
     if files::read(disk, NOTE).is_ok_and(|text| text == TEXT) {
         Ok(())
@@ -35,12 +35,12 @@ pub fn place<D: Disk>(disk: &D) -> Result<(), Fault> {
 }
 
 /// Whether the guard exists.
-pub(super) fn exists<D: Disk>(disk: &D) -> Result<bool, Fault> {
+pub(super) fn exists(disk: &dyn Disk) -> Result<bool, Fault> {
     Ok(files::list(disk, DATABASE)?.is_some())
 }
 
 /// Removes the guard, if it exists. Fails with `DirectoryNotEmpty` if it contains anything.
-pub(super) fn remove<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub(super) fn remove(disk: &dyn Disk) -> Result<(), Fault> {
     files::remove(disk, NOTE)?;
     if exists(disk)? { disk.remove_dir(DATABASE).map_err(at(DATABASE)) } else { Ok(()) }
 }

@@ -36,11 +36,11 @@ const READ_AHEAD_BYTES: usize = 1 << 20;
 ///
 /// # Errors
 /// If etcd has run since then. Only builds without the guard allow that.
-pub fn converted<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
+pub fn converted(disk: &dyn Disk) -> Result<Option<Identity>, Fault> {
     if !exists(disk, IMPORT_DONE)? {
         return Ok(None);
     }
-    let (_, ours) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
+    let (_, ours) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
     if !guard::exists(disk)? && !wal::files(disk, WAL)?.is_empty() {
         let theirs = Outline::read(disk)?;
         let last = ours.base.0 + ours.entries.len() as u64;
@@ -60,8 +60,8 @@ pub fn converted<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
 /// # Errors
 /// If a disk operation fails or the database is damaged. Unless the logs were complete, they are removed, and etcd can
 /// still use its files.
-pub fn convert<D: Disk>(
-    disk: &D,
+pub fn convert(
+    disk: &dyn Disk,
     source: &Source,
     settings: store::Settings,
     report: &dyn Fn(Progress),
@@ -94,7 +94,7 @@ pub fn convert<D: Disk>(
 ///
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
-pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
+pub fn finish(disk: &dyn Disk) -> Result<String, Fault> {
     replace_database_with_guard(disk)?;
     let archive = Archive::last(disk, ARCHIVE)?;
     // Move the older log first. Once the current one is gone, the caller cannot distinguish them.
@@ -112,25 +112,25 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     Ok(archive.path())
 }
 
-fn replace_database_with_guard<D: Disk>(disk: &D) -> Result<(), Fault> {
+fn replace_database_with_guard(disk: &dyn Disk) -> Result<(), Fault> {
     if has_database(disk)? {
         files::rename(disk, DATABASE, MOVED_DATABASE)?;
     }
     disk.create_dir(DATABASE).map_err(at(DATABASE))
 }
 
-fn write_logs<D: Disk>(
-    disk: &D,
+fn write_logs(
+    disk: &dyn Disk,
     source: &Source,
     settings: store::Settings,
     report: &dyn Fn(Progress),
 ) -> Result<(), Fault> {
-    let mut store = Store::create(disk.clone(), dirs::STORE, settings)?;
+    let mut store = Store::create(disk, dirs::STORE, settings)?;
     if source.applied > Index(0) {
         let open = |step| source::open(disk, &source.database).map(|image| Metered::new(image, step, report));
         read_ahead(&open("reading")?).map_err(at(&source.database))?;
         let image = open("importing")?;
-        store.import(image, source.roster.clone(), source.term)?;
+        store.import(&image, source.roster.clone(), source.term)?;
     }
     let conf_state = raft_conf_state(source.roster.conf_state());
     let position = SnapshotMeta { index: source.applied, term: source.term, conf_state };
@@ -139,7 +139,7 @@ fn write_logs<D: Disk>(
 
 /// Reads a file in order, so that the operating system caches it. The pages of a database that has been in use are
 /// scattered, and reading them one by one takes minutes on a network disk.
-fn read_ahead(image: &impl ReadAt) -> std::io::Result<()> {
+fn read_ahead(image: &dyn ReadAt) -> std::io::Result<()> {
     let (len, mut buffer) = (image.len(), vec![0; READ_AHEAD_BYTES]);
     let mut offsets = (0..len).step_by(READ_AHEAD_BYTES);
     offsets.try_for_each(|offset| {
@@ -148,7 +148,7 @@ fn read_ahead(image: &impl ReadAt) -> std::io::Result<()> {
 }
 
 /// Removes the files of an unfinished import. Removes the newest first, so that the remainder is never a complete log.
-fn clear<D: Disk>(disk: &D, dir: &str) -> Result<(), Fault> {
+fn clear(disk: &dyn Disk, dir: &str) -> Result<(), Fault> {
     let Some(names) = files::list(disk, dir)? else { return Ok(()) };
     for name in names.iter().rev() {
         match disk.remove(&format!("{dir}/{name}")) {

@@ -51,7 +51,7 @@ pub enum Found {
 ///
 /// # Errors
 /// If it cannot be read.
-pub fn find<D: Disk>(disk: &D) -> Result<Found, Fault> {
+pub fn find(disk: &dyn Disk) -> Result<Found, Fault> {
     if exists(disk, EXPORTED_DATABASE)? {
         return Ok(Found::Exporting);
     }
@@ -72,6 +72,6 @@ pub fn find<D: Disk>(disk: &D) -> Result<Found, Fault> {
 }
 
 /// Whether [`DATABASE`] is a file.
-pub fn has_database<D: Disk>(disk: &D) -> Result<bool, Fault> {
+pub fn has_database(disk: &dyn Disk) -> Result<bool, Fault> {
     Ok(exists(disk, DATABASE)? && list(disk, DATABASE)?.is_none())
 }

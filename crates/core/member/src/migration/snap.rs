@@ -13,7 +13,7 @@ pub fn path(of: &walpb::Snapshot) -> String {
 }
 
 /// Returns `None` if the file is missing or corrupt. etcd then uses an older one.
-pub fn read<D: Disk>(disk: &D, of: &walpb::Snapshot) -> Result<Option<raftpb::Snapshot>, Fault> {
+pub fn read(disk: &dyn Disk, of: &walpb::Snapshot) -> Result<Option<raftpb::Snapshot>, Fault> {
     if !files::exists(disk, &path(of))? {
         return Ok(None);
     }

@@ -67,7 +67,7 @@ impl Source {
     ///
     /// # Errors
     /// If the files cannot be read, are damaged, or do not belong together.
-    pub fn read<D: Disk>(disk: &D, learners_max: usize) -> Result<Source, Fault> {
+    pub fn read(disk: &dyn Disk, learners_max: usize) -> Result<Source, Fault> {
         let outline = Outline::read(disk)?;
         let (database, stored) = newest_database(disk, outline.snapshot_index())?;
         let applied = stored.applied;
@@ -155,10 +155,10 @@ impl Source {
     ///
     /// # Errors
     /// If the database is damaged.
-    pub fn measure<D: Disk>(&self, disk: &D, report: &dyn Fn(Progress)) -> Result<u64, Fault> {
+    pub fn measure(&self, disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<u64, Fault> {
         let mut bytes = 0;
         if self.applied > Index(0) {
-            Reader::open(Metered::new(open(disk, &self.database)?, "checking", report))?.rows(|row| {
+            Reader::open(&Metered::new(open(disk, &self.database)?, "checking", report))?.rows(|row| {
                 bytes += row.kv.len() as u64 + ROW_OVERHEAD_BYTES;
                 Ok(())
             })?;
@@ -170,7 +170,7 @@ impl Source {
     ///
     /// # Errors
     /// If the file cannot be opened.
-    pub fn database_bytes<D: Disk>(&self, disk: &D) -> Result<u64, Fault> {
+    pub fn database_bytes(&self, disk: &dyn Disk) -> Result<u64, Fault> {
         Ok(open(disk, &self.database)?.len())
     }
 
@@ -199,7 +199,7 @@ pub fn v2_keys_refusal(count: usize, url: Option<&str>) -> String {
 ///
 /// # Errors
 /// If the log cannot be read.
-pub fn entries_after<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec<Entry>), Fault> {
+pub fn entries_after(disk: &dyn Disk, applied: Index) -> Result<(Identity, Vec<Entry>), Fault> {
     let outline = Outline::read(disk)?;
     let snapshot = outline.snapshot_index();
     if snapshot > applied {
@@ -215,7 +215,7 @@ pub fn entries_after<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec
 ///
 /// There are several after a crash. etcd may have received a snapshot without installing it, or created a database
 /// while an interrupted import had moved the old one.
-fn newest_database<D: Disk>(disk: &D, snapshot: Index) -> Result<(String, Metadata), Fault> {
+fn newest_database(disk: &dyn Disk, snapshot: Index) -> Result<(String, Metadata), Fault> {
     let received = snapshot_path(snapshot);
     let (mut newest, mut failure): (Option<(String, Metadata)>, _) = (None, None);
     for path in [MOVED_DATABASE, DATABASE, &received] {
@@ -239,16 +239,16 @@ fn newest_database<D: Disk>(disk: &D, snapshot: Index) -> Result<(String, Metada
     })
 }
 
-fn metadata<D: Disk>(disk: &D, path: &str) -> Result<Metadata, Fault> {
+fn metadata(disk: &dyn Disk, path: &str) -> Result<Metadata, Fault> {
     // A database has no term until it has applied an entry.
-    if Reader::open_backup(open(disk, path)?)?.metadata().applied == Index(0) {
+    if Reader::open_backup(&open(disk, path)?)?.metadata().applied == Index(0) {
         return Ok(Metadata::default());
     }
-    Ok(Reader::open(open(disk, path)?)?.metadata().clone())
+    Ok(Reader::open(&open(disk, path)?)?.metadata().clone())
 }
 
 /// The index and the v2 store of the newest snapshot up to `applied` that has a valid file. etcd 3.7 may have none.
-fn newest_v2_store<D: Disk>(disk: &D, outline: &Outline, applied: Index) -> Result<Option<(Index, V2Store)>, Fault> {
+fn newest_v2_store(disk: &dyn Disk, outline: &Outline, applied: Index) -> Result<Option<(Index, V2Store)>, Fault> {
     for recorded in outline.snapshots_upto(applied) {
         if recorded.index == 0 {
             return Ok(Some((Index(0), V2Store::default())));
@@ -304,6 +304,6 @@ fn check_log(database: &str, (applied, term): (Index, Term), commit: Index, entr
     })
 }
 
-pub(super) fn open<D: Disk>(disk: &D, path: &str) -> Result<Image<D::File>, Fault> {
+pub(super) fn open(disk: &dyn Disk, path: &str) -> Result<Image, Fault> {
     disk.open(path, OpenMode::Read).map(Image).map_err(at(path))
 }

@@ -39,7 +39,7 @@ pub enum Record {
 ///
 /// # Errors
 /// If the directory cannot be listed. A missing one has no files.
-pub fn files<D: Disk>(disk: &D, dir: &str) -> Result<Vec<String>, Fault> {
+pub fn files(disk: &dyn Disk, dir: &str) -> Result<Vec<String>, Fault> {
     let names = files::list(disk, dir)?.unwrap_or_default();
     let mut found: Vec<(u64, String)> = names.into_iter().filter_map(|name| Some((sequence(&name)?, name))).collect();
     found.sort_unstable();
@@ -58,8 +58,8 @@ fn sequence(name: &str) -> Option<u64> {
 ///
 /// # Errors
 /// If the log is damaged, or `each` fails.
-pub fn read<D: Disk>(
-    disk: &D,
+pub fn read(
+    disk: &dyn Disk,
     dir: &str,
     each: &mut dyn FnMut(Record) -> Result<(), Fault>,
 ) -> Result<Option<(String, u64)>, Fault> {

@@ -30,8 +30,8 @@ pub fn is_outgrown(roster: &Roster, listed: &[Member]) -> bool {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn abandon_bootstrap<D: Disk>(disk: &D, id: MemberId) -> Result<Option<String>, Fault> {
-    let (_, log) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
+pub fn abandon_bootstrap(disk: &dyn Disk, id: MemberId) -> Result<Option<String>, Fault> {
+    let (_, log) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
     let is_founder = unconfirmed::minutes(disk)?.is_some();
     if !is_founder || log.hard_state.term > FOUNDING_TERM || !is_bootstrap(&Contents::read(disk)?.cards(id)) {
         return Ok(None);

@@ -58,8 +58,8 @@ pub(super) struct End {
     pub(super) damaged: Vec<String>,
 }
 
-pub(super) struct Entries<'a, D> {
-    sources: &'a [Source<D>],
+pub(super) struct Entries<'a> {
+    sources: &'a [Source],
     tails: Vec<Tail>,
     /// The checksum of each intact entry, and the first source that has it.
     intact: BTreeMap<(Index, Term), (u32, usize)>,
@@ -67,8 +67,8 @@ pub(super) struct Entries<'a, D> {
     commit: Index,
 }
 
-impl<'a, D: Disk> Entries<'a, D> {
-    pub(super) fn new(sources: &'a [Source<D>]) -> Self {
+impl<'a> Entries<'a> {
+    pub(super) fn new(sources: &'a [Source]) -> Self {
         Entries { sources, tails: Vec::new(), intact: BTreeMap::new(), leaders: BTreeMap::new(), commit: Index(0) }
     }
 
@@ -78,7 +78,7 @@ impl<'a, D: Disk> Entries<'a, D> {
         let (mut tail, mut commit, mut term, mut conflict) = (Tail::default(), applied, Term(0), None);
         // The last entry that is known to be in the log at this place.
         let mut known: Option<(Index, Term)> = None;
-        let scanned = log::scan(&source.disk, dirs::LOG, |scanned| match scanned {
+        let scanned = log::scan(&*source.disk, dirs::LOG, |scanned| match scanned {
             Scanned::Record(Record::Identity(identity)) => tail.identity = Some(identity),
             Scanned::Record(Record::Position { index, term }) => {
                 self.leader(index, term, Some(number));
@@ -108,19 +108,19 @@ impl<'a, D: Disk> Entries<'a, D> {
             Scanned::Gap { .. } => (known, tail.last) = (None, None),
         });
         scanned.map_err(|fault| source.error(fault))?;
-        let last = log::intact_end(&source.disk, dirs::LOG).map_err(|fault| source.error(fault))?;
+        let last = log::intact_end(&*source.disk, dirs::LOG).map_err(|fault| source.error(fault))?;
         // A member in its first start may have lost the log of an earlier run under the same id.
-        let exists = |marker| files::exists(&source.disk, marker).map_err(|fault| source.error(fault));
-        let is_unsettled = boot::tail::is_unsettled(&source.disk).map_err(|fault| source.error(fault))?;
+        let exists = |marker| files::exists(&*source.disk, marker).map_err(|fault| source.error(fault));
+        let is_unsettled = boot::tail::is_unsettled(&*source.disk).map_err(|fault| source.error(fault))?;
         let may_be_outdated = exists(dirs::ROLLED_BACK)? || exists(dirs::FIRST_START)? || is_unsettled;
-        if let Some(progress) = Progress::read(&source.disk).map_err(|fault| source.error(fault))?
+        if let Some(progress) = Progress::read(&*source.disk).map_err(|fault| source.error(fault))?
             && *tail.identity.get_or_insert(progress.identity) == progress.identity
             && progress.is_beyond(known.unwrap_or_default())
         {
             commit = commit.max(progress.applied.0);
         }
         tail.last = tail.last.filter(|end| end.0 >= commit && Some(*end) == last && !may_be_outdated);
-        if let Some(stop) = boot::repair::stop::read(&source.disk).map_err(|fault| source.error(fault))? {
+        if let Some(stop) = boot::repair::stop::read(&*source.disk).map_err(|fault| source.error(fault))? {
             tail.identity.get_or_insert(stop.identity);
             tail.stopped = stop.is_current(applied, term).then_some(stop.applied.0);
         }
@@ -189,12 +189,12 @@ impl<'a, D: Disk> Entries<'a, D> {
     }
 
     /// Applies the entries up to [`Entries::last_after`].
-    pub(super) fn apply(&self, store: &mut Store<D>) -> Result<(), Error> {
+    pub(super) fn apply(&self, store: &mut Store) -> Result<(), Error> {
         let (mut waiting, mut bytes) = (BTreeMap::<Index, store::Entry>::new(), 0);
         let size = |entry: &store::Entry| entry.data.len() + ENTRY_BYTES;
         while let Some(source) = self.source_of(store.applied().0 + 1).map(|number| &self.sources[number]) {
             let (before, mut result) = (store.applied(), Ok(()));
-            let scanned = log::scan(&source.disk, dirs::LOG, |scanned| {
+            let scanned = log::scan(&*source.disk, dirs::LOG, |scanned| {
                 let Scanned::Record(Record::Entry(mut entry)) = scanned else { return };
                 let is_new = entry.index > store.applied().0 && !waiting.contains_key(&entry.index);
                 if !is_new || !self.is_chosen(entry.index, entry.term) {
@@ -254,7 +254,7 @@ impl<'a, D: Disk> Entries<'a, D> {
         if has_quorum && let Some((_, last)) = intact().map(|(_, (index, term))| (term, index)).max() {
             index = index.min(last);
         }
-        let matters = |source: &Source<D>, tail: &Tail| match tail.identity {
+        let matters = |source: &Source, tail: &Tail| match tail.identity {
             Some(identity) => !members.contains(&identity.member_id),
             None => !source.is_set_aside || members.is_empty(),
         };

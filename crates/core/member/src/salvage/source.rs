@@ -1,18 +1,20 @@
 //! The input of a salvage, and why it can be refused.
 
 use crate::Fault;
+use disk::Disk;
+use std::sync::Arc;
 
 /// The files of one member.
-pub struct Source<D> {
+pub struct Source {
     /// Its name in messages.
     pub name: String,
     /// A data directory. Either log may be missing.
-    pub disk: D,
+    pub disk: Arc<dyn Disk>,
     /// Whether a repair or an export has replaced these files. The member may have acknowledged later entries.
     pub is_set_aside: bool,
 }
 
-impl<D> Source<D> {
+impl Source {
     pub(super) fn error(&self, fault: impl Into<Fault>) -> Error {
         Error::Source { name: self.name.clone(), fault: fault.into() }
     }

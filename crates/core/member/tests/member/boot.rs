@@ -48,11 +48,11 @@ fn settings() -> store::Settings {
     }
 }
 
-fn try_open(disk: &SimDisk, start: Start) -> Result<Opened<SimDisk>, Fault> {
-    boot::open(disk.clone(), IDENTITY, start, config(), settings())
+fn try_open(disk: &SimDisk, start: Start) -> Result<Opened, Fault> {
+    boot::open(disk, IDENTITY, start, config(), settings())
 }
 
-fn open(disk: &SimDisk) -> Opened<SimDisk> {
+fn open(disk: &SimDisk) -> Opened {
     try_open(disk, first_start()).unwrap_or_else(|fault| panic!("a healthy disk opens: {fault}"))
 }
 
@@ -82,7 +82,7 @@ fn a_successor_survives_a_restart_and_is_not_hashed() {
     let learner = |id| store::roster::Member { id, is_learner: true, ..Default::default() };
     let reopened = |successor| {
         let disk = disk();
-        let mut store = Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
+        let mut store = Store::create(&disk, dirs::STORE, settings()).unwrap();
         for (change, index) in
             [Change::Add(learner(MemberId(1)), 1), Change::Remove { old: MemberId(1), successor }].iter().zip(1..)
         {
@@ -96,7 +96,7 @@ fn a_successor_survives_a_restart_and_is_not_hashed() {
         }
         store.sync().unwrap();
         drop(store);
-        Store::open(disk, dirs::STORE, settings()).unwrap().view()
+        Store::open(&disk, dirs::STORE, settings()).unwrap().view()
     };
     let (first, second) = (reopened(learner(MemberId(2))), reopened(learner(MemberId(3))));
     assert_eq!(first.roster().successors(), [learner(MemberId(2))]);
@@ -104,7 +104,7 @@ fn a_successor_survives_a_restart_and_is_not_hashed() {
 }
 
 /// Drives a member by hand until it has nothing to do.
-fn run(opened: &mut Opened<SimDisk>) -> Result<(), Fault> {
+fn run(opened: &mut Opened) -> Result<(), Fault> {
     loop {
         let mut outputs = Outputs::default();
         opened.core.take(&mut outputs);
@@ -124,13 +124,13 @@ fn run(opened: &mut Opened<SimDisk>) -> Result<(), Fault> {
     }
 }
 
-fn lead(opened: &mut Opened<SimDisk>) -> Result<(), Fault> {
+fn lead(opened: &mut Opened) -> Result<(), Fault> {
     run(opened)?;
     opened.core.step(Input::Campaign);
     run(opened)
 }
 
-fn write(opened: &mut Opened<SimDisk>, id: u64, key: &str) -> Result<(), Fault> {
+fn write(opened: &mut Opened, id: u64, key: &str) -> Result<(), Fault> {
     let proposal = member::core::Proposal { id, data: put(id, key), only_in: None };
     opened.core.step(Input::Propose(proposal));
     run(opened)
@@ -194,8 +194,8 @@ fn a_member_that_joins_starts_with_nothing_and_waits() {
 fn a_blank_log_is_initialized_like_a_new_one() {
     let disk = disk();
     // The process exited after creating the log and before writing its first entry.
-    Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-    Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
+    Store::create(&disk, dirs::STORE, settings()).unwrap();
+    Log::create(&disk, dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let mut opened = open(&disk);
     lead(&mut opened).unwrap();
     write(&mut opened, 1, "k").unwrap();
@@ -207,7 +207,7 @@ fn an_existing_log_determines_the_identity() {
     let disk = disk();
     drop(open(&disk));
     let other = Identity { member_id: MemberId(1), cluster_id: 1 };
-    let opened = boot::open(disk, other, Start::Join, config(), settings()).unwrap();
+    let opened = boot::open(&disk, other, Start::Join, config(), settings()).unwrap();
     assert_eq!(opened.identity, IDENTITY);
 }
 
@@ -240,14 +240,14 @@ fn a_first_start_recovers_from_a_crash_at_any_operation() {
 }
 
 /// Stores a received image and its sidecar, as the drivers do.
-fn receive(disk: &impl Disk, index: u64, image: &[u8], sidecar: &str) -> std::io::Result<()> {
+fn receive(disk: &dyn Disk, index: u64, image: &[u8], sidecar: &str) -> std::io::Result<()> {
     let (part, file) = boot::begin_snapshot(disk, Index(index), 3)?;
     file.write_at(0, &[image])?;
     file.sync()?;
     boot::commit_snapshot(disk, &part, Index(index), sidecar.as_bytes())
 }
 
-fn image_of<D: Disk>(store: &Store<D>) -> Vec<u8> {
+fn image_of(store: &Store) -> Vec<u8> {
     let mut image = Vec::new();
     let plan = store.view().image().unwrap();
     plan.write(&mut |bytes| {
@@ -278,7 +278,7 @@ fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
     if let Some(sidecar) = sidecar {
         receive(disk, meta.index.0, &image, sidecar).unwrap();
     }
-    let (mut log, _) = Log::open(disk.clone(), dirs::LOG, member::limits::LOG_SEGMENT_BYTES).unwrap();
+    let (mut log, _) = Log::open(disk, dirs::LOG, member::limits::LOG_SEGMENT_BYTES).unwrap();
     let hard_state = HardState { term: meta.term, vote: MemberId::NONE, commit: meta.index };
     let index = meta.index;
     let append = Append {
@@ -477,7 +477,7 @@ fn logs_from_different_points_in_time_are_refused() {
     // The revision log is newer than the write-ahead log.
     let disk = with_data();
     remove_all(&disk, dirs::LOG);
-    Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
+    Log::create(&disk, dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let message = refusal(&disk);
     assert!(message.contains("has applied index 7") && message.contains("removed and added again"), "{message}");
 }
@@ -485,8 +485,8 @@ fn logs_from_different_points_in_time_are_refused() {
 #[test]
 fn a_log_that_ends_before_its_own_commit_is_refused() {
     let disk = disk();
-    Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-    let mut log = Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
+    Store::create(&disk, dirs::STORE, settings()).unwrap();
+    let mut log = Log::create(&disk, dirs::LOG, IDENTITY, 1 << 20).unwrap();
     let entry = Entry { kind: EntryKind::Normal, term: Term(1), index: Index(1), data: Bytes::new() };
     let append = Append {
         mark: AppendMark::default(),

@@ -42,12 +42,12 @@ fn run(first: u64, last: u64, term: u64) -> Append {
     )
 }
 
-fn create(disk: &SimDisk) -> Log<SimDisk> {
-    Log::create(disk.clone(), DIR, IDENTITY, SEGMENT_BYTES).expect("the log is created")
+fn create(disk: &SimDisk) -> Log {
+    Log::create(disk, DIR, IDENTITY, SEGMENT_BYTES).expect("the log is created")
 }
 
-fn reopen(disk: &SimDisk) -> (Log<SimDisk>, Recovered) {
-    Log::open(disk.clone(), DIR, SEGMENT_BYTES).expect("a healthy log opens")
+fn reopen(disk: &SimDisk) -> (Log, Recovered) {
+    Log::open(disk, DIR, SEGMENT_BYTES).expect("a healthy log opens")
 }
 
 fn indexes(recovered: &Recovered) -> Vec<(u64, u64)> {
@@ -135,7 +135,7 @@ fn an_overwrite_across_released_segments_is_recovered() {
 fn a_crash_at_any_operation_keeps_acknowledged_entries() {
     // Count the disk operations of the workload, then crash at each of them.
     let workload = |disk: &SimDisk, acknowledged: &mut u64| -> Result<(), member::Fault> {
-        let mut log = Log::create(disk.clone(), DIR, IDENTITY, SEGMENT_BYTES)?;
+        let mut log = Log::create(disk, DIR, IDENTITY, SEGMENT_BYTES)?;
         for index in 1..=60 {
             log.append(&[run(index, index, 1)])?;
             *acknowledged = index;
@@ -159,7 +159,7 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
             assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (power loss at {power_loss_at})");
             continue;
         }
-        let (mut log, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES)
+        let (mut log, recovered) = Log::open(&disk, DIR, SEGMENT_BYTES)
             .unwrap_or_else(|fault| panic!("power loss at {power_loss_at}, {acknowledged} acknowledged: {fault}"));
         let last = recovered.base.0 + recovered.entries.len() as u64;
         assert!(
@@ -191,7 +191,7 @@ fn a_flipped_bit_in_a_closed_segment_is_reported_with_file_and_offset() {
     drop(log);
     let path = format!("{DIR}/{}", disk.list(DIR).unwrap()[0]);
     disk.flip_bit(&path, 700, 4).unwrap();
-    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("corruption is detected").to_string();
+    let message = Log::open(&disk, DIR, SEGMENT_BYTES).err().expect("corruption is detected").to_string();
     assert!(message.contains(&path) && message.contains("corrupt at offset"), "{message}");
 }
 
@@ -257,7 +257,7 @@ fn a_missing_segment_between_others_is_corruption() {
     let names = disk.list(DIR).unwrap();
     assert!(names.len() > 3);
     disk.remove(&format!("{DIR}/{}", names[1])).unwrap();
-    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("the gap is detected").to_string();
+    let message = Log::open(&disk, DIR, SEGMENT_BYTES).err().expect("the gap is detected").to_string();
     assert!(message.contains(&names[1]), "{message}");
 }
 
@@ -302,6 +302,6 @@ fn a_decreasing_term_is_reported_with_file_and_offset() {
         writer.append(&[(kind, &[&body])]).unwrap();
     }
     writer.sync().unwrap();
-    let message = Log::open(disk, DIR, SEGMENT_BYTES).err().expect("a decreasing term is rejected").to_string();
+    let message = Log::open(&disk, DIR, SEGMENT_BYTES).err().expect("a decreasing term is rejected").to_string();
     assert!(message.contains(&path) && message.contains("entry 2 of term 4 after one of term 5"), "{message}");
 }

@@ -10,9 +10,9 @@ use member::ids::Index;
 use member::salvage::{Error, Loss, Salvaged, Source};
 use proto::etcdserverpb as pb;
 
-fn salvage(disks: &[SimDisk]) -> Result<Salvaged<SimDisk>, Error> {
+fn salvage(disks: &[SimDisk]) -> Result<Salvaged, Error> {
     let source =
-        |(disk, id): (&SimDisk, u64)| Source { name: format!("m{id}"), disk: disk.clone(), is_set_aside: false };
+        |(disk, id): (&SimDisk, u64)| Source { name: format!("m{id}"), disk: disk.shared(), is_set_aside: false };
     member::salvage::salvage(&disks.iter().zip(1..).map(source).collect::<Vec<_>>(), &history::disk())
 }
 

@@ -42,18 +42,18 @@ impl LiveRows {
 }
 
 /// A computation in progress. Pins the keys and the log.
-pub(super) struct CompactionHashing<F> {
+pub(super) struct CompactionHashing {
     /// Its compacted revision is the previous one.
-    context: OwnedReadContext<F>,
+    context: OwnedReadContext,
     revision: i64,
     live: LiveRows,
     /// `None` before the first step.
-    pass: Option<Pass<F>>,
+    pass: Option<Pass>,
 }
 
 /// The state of one attempt.
-struct Pass<F> {
-    walk: Walk<F>,
+struct Pass {
+    walk: Walk,
     filter: CompactionFilter,
     /// The live rows up to the previous compaction, and those since.
     old: Rows,
@@ -66,9 +66,9 @@ struct Pass<F> {
     ends_with_deletion: bool,
 }
 
-impl<F: DiskFile> CompactionHashing<F> {
+impl CompactionHashing {
     /// For a compaction of `context` to `revision`.
-    pub(super) fn new(context: OwnedReadContext<F>, revision: i64, live: LiveRows) -> CompactionHashing<F> {
+    pub(super) fn new(context: OwnedReadContext, revision: i64, live: LiveRows) -> CompactionHashing {
         CompactionHashing { context, revision, live, pass: None }
     }
 
@@ -87,7 +87,7 @@ impl<F: DiskFile> CompactionHashing<F> {
         Ok(None)
     }
 
-    fn begin(&self) -> Pass<F> {
+    fn begin(&self) -> Pass {
         let OwnedReadContext { ref log, compacted, .. } = self.context;
         let (old, walk) = match self.live.take(compacted) {
             Some(old) => (old, log.walk_from(Revision { main: compacted + 1, sub: 0 }, READ_BYTES)),
@@ -97,7 +97,7 @@ impl<F: DiskFile> CompactionHashing<F> {
         Pass { walk, filter, old, new, all_old: None, all_new: Crc::EMPTY, ends_with_deletion: false }
     }
 
-    fn add(&self, pass: &mut Pass<F>, &IndexEntry { revision, tombstone, previous, .. }: &IndexEntry, record: Record) {
+    fn add(&self, pass: &mut Pass, &IndexEntry { revision, tombstone, previous, .. }: &IndexEntry, record: Record) {
         let before = self.context.compacted;
         if revision.main <= before {
             if !tombstone && pass.filter.survives(&self.context.borrowed(), &record.change()) {
@@ -119,7 +119,7 @@ impl<F: DiskFile> CompactionHashing<F> {
         pass.ends_with_deletion |= tombstone && revision.main == self.revision;
     }
 
-    fn finish(&self, Pass { mut old, new, all_old, all_new, ends_with_deletion, .. }: Pass<F>) -> u32 {
+    fn finish(&self, Pass { mut old, new, all_old, all_new, ends_with_deletion, .. }: Pass) -> u32 {
         // Without a live key, etcd also hashes the old rows that were replaced. The row of a deletion at the compacted
         // revision is kept, so its key counts as live.
         let is_filtered = ends_with_deletion || !old.is_empty() || !new.is_empty();

@@ -11,7 +11,7 @@ use crate::records::{CompactionFilter, row_of};
 const READ_BYTES: usize = 128 << 10;
 
 /// The hash at a main revision that is neither compacted nor in the future.
-pub(crate) fn hash_at<F: DiskFile>(context: &ReadContext<'_, F>, revision: i64) -> Result<u32, Fault> {
+pub(crate) fn hash_at(context: &ReadContext<'_>, revision: i64) -> Result<u32, Fault> {
     let mut hash = KvHash::new(revision, context.compacted);
     let (mut filter, mut newest) = (CompactionFilter::new(context.compacted), CompactionFilter::new(revision));
     let mut walk = context.log.walk_in(0, READ_BYTES);

@@ -23,15 +23,15 @@ const FRAMING_BYTES_MAX: u64 = 128;
 const ALIGNED_BYTES_MIN: usize = 32 << 10;
 
 /// A record that is wanted.
-struct Wanted<'a, F> {
+struct Wanted<'a> {
     revision: Revision,
     size: usize,
-    source: Source<'a, F>,
+    source: Source<'a>,
     /// Where it begins among the bytes of the shared reads.
     shared: Option<usize>,
 }
 
-impl<F: DiskFile> Log<F> {
+impl Log {
     /// Appends the KeyValue of each record to `out`, as this field of a message. After an error, `out` is unspecified.
     pub(crate) fn put_kvs(
         &self,
@@ -54,7 +54,7 @@ impl<F: DiskFile> Log<F> {
         wanted.iter().try_for_each(|wanted| self.put_kv(field, wanted, &shared, out))
     }
 
-    fn put_kv(&self, field: u32, wanted: &Wanted<'_, F>, shared: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+    fn put_kv(&self, field: u32, wanted: &Wanted<'_>, shared: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
         let kv = match (&wanted.source, wanted.shared) {
             (Source::Resident(body, start), _) => {
                 let item = &body[*start..][..wanted.size];
@@ -74,8 +74,8 @@ impl<F: DiskFile> Log<F> {
     fn read_kv(
         &self,
         field: u32,
-        &Wanted { revision, size, .. }: &Wanted<'_, F>,
-        segment: &Segment<F>,
+        &Wanted { revision, size, .. }: &Wanted<'_>,
+        segment: &Segment,
         offset: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), Fault> {
@@ -104,7 +104,7 @@ impl<F: DiskFile> Log<F> {
 }
 
 /// Reads the small records that lie close to another one, and notes where each is in the result.
-fn read_shared<F: DiskFile>(wanted: &mut [Wanted<'_, F>]) -> Result<Vec<u8>, Fault> {
+fn read_shared(wanted: &mut [Wanted<'_>]) -> Result<Vec<u8>, Fault> {
     let small = wanted.iter().enumerate().filter_map(|(number, wanted)| match wanted.source {
         Source::File(segment, offset) if wanted.size <= SHARED_BYTES_MAX => {
             Some((segment, offset, wanted.size as u64, number))

@@ -68,24 +68,18 @@ impl Record {
 }
 
 /// The readable state of the log. Cloning is cheap, and later changes do not affect a clone.
-#[derive(Debug)]
-pub(crate) struct Log<F> {
+#[derive(Debug, Clone)]
+pub(crate) struct Log {
     /// Segments that are no longer written to, in the order of their revisions.
-    pub(crate) sealed: Arc<Vec<Arc<Segment<F>>>>,
+    pub(crate) sealed: Arc<Vec<Arc<Segment>>>,
     /// The segment being written.
-    pub(crate) active: Segment<F>,
+    pub(crate) active: Segment,
     pub(crate) resident: Resident,
 }
 
-impl<F> Clone for Log<F> {
-    fn clone(&self) -> Log<F> {
-        Log { sealed: self.sealed.clone(), active: self.active.clone(), resident: self.resident.clone() }
-    }
-}
-
-impl<F: DiskFile> Log<F> {
+impl Log {
     /// The segment at this position, in revision order.
-    pub(crate) fn segment(&self, at: usize) -> Option<&Segment<F>> {
+    pub(crate) fn segment(&self, at: usize) -> Option<&Segment> {
         if at == self.sealed.len() { Some(&self.active) } else { self.sealed.get(at).map(Arc::as_ref) }
     }
 
@@ -95,7 +89,7 @@ impl<F: DiskFile> Log<F> {
     }
 
     /// All segments, in revision order.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Segment<F>> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Segment> {
         self.sealed.iter().map(Arc::as_ref).chain([&self.active])
     }
 
@@ -105,19 +99,19 @@ impl<F: DiskFile> Log<F> {
     }
 
     /// A log of one segment.
-    pub(crate) fn new(active: Segment<F>) -> Log<F> {
+    pub(crate) fn new(active: Segment) -> Log {
         Log { sealed: Arc::default(), active, resident: Resident::default() }
     }
 
     /// The log `earlier`, if any, continued in `next`.
-    pub(crate) fn continued(earlier: Option<Log<F>>, next: Segment<F>) -> Log<F> {
+    pub(crate) fn continued(earlier: Option<Log>, next: Segment) -> Log {
         let Some(mut log) = earlier else { return Log::new(next) };
         log.continue_in(next);
         log
     }
 
     /// Seals the active segment, and continues with `next`.
-    pub(crate) fn continue_in(&mut self, mut next: Segment<F>) {
+    pub(crate) fn continue_in(&mut self, mut next: Segment) {
         next.summary.end = next.summary.end.max(self.active.summary.end);
         let sealed = std::mem::replace(&mut self.active, next);
         Arc::make_mut(&mut self.sealed).push(Arc::new(sealed));

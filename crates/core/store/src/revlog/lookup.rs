@@ -44,14 +44,14 @@ impl Found {
 }
 
 /// Where the bytes of a record are now.
-pub(super) enum Source<'a, F> {
+pub(super) enum Source<'a> {
     /// In this body, from this position on.
     Resident(&'a Bytes, usize),
     /// At this offset of this segment.
-    File(&'a Segment<F>, u64),
+    File(&'a Segment, u64),
 }
 
-impl<F: DiskFile> Source<'_, F> {
+impl Source<'_> {
     /// The record of `revision`, which has `size` bytes.
     fn record(&self, size: usize, revision: Revision) -> Result<Record, Fault> {
         match *self {
@@ -66,9 +66,9 @@ impl<F: DiskFile> Source<'_, F> {
     }
 }
 
-impl<F: DiskFile> Log<F> {
+impl Log {
     /// The only segment that can hold `revision`, and its position.
-    pub(crate) fn segment_of(&self, revision: Revision) -> (&Segment<F>, usize) {
+    pub(crate) fn segment_of(&self, revision: Revision) -> (&Segment, usize) {
         let at = position_of(&self.sealed, revision);
         (self.sealed.get(at).map_or(&self.active, AsRef::as_ref), at)
     }
@@ -128,7 +128,7 @@ impl<F: DiskFile> Log<F> {
     }
 
     /// Finds the bytes of the record of `revision`, which was written at `location`.
-    pub(super) fn source(&self, location: Location, revision: Revision) -> Result<Source<'_, F>, Fault> {
+    pub(super) fn source(&self, location: Location, revision: Revision) -> Result<Source<'_>, Fault> {
         let (offset, size) = (offset_of(location), location.size_bytes as usize);
         if let Some((body, start)) = self.resident.find(location.segment, offset, size) {
             return Ok(Source::Resident(body, start));

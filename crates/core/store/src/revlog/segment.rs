@@ -11,12 +11,12 @@ use crate::fault::Fault;
 use crate::revision::{NEVER_COMPACTED, Revision};
 
 /// A segment. Cloning is cheap, and later appends do not affect a clone.
-#[derive(Debug)]
-pub(crate) struct Segment<F> {
+#[derive(Debug, Clone)]
+pub(crate) struct Segment {
     /// Unique since the store was opened. Locations refer to segments by this id.
     pub(crate) id: u32,
     pub(crate) path: Arc<str>,
-    pub(crate) file: Arc<F>,
+    pub(crate) file: Arc<dyn DiskFile>,
     /// Binds the checksums of frames and items to this segment.
     pub(crate) salt: u32,
     /// The checksum that it starts from.
@@ -46,15 +46,9 @@ pub(crate) struct Summary {
     pub(crate) cleaned: i64,
 }
 
-impl<F> Clone for Segment<F> {
-    fn clone(&self) -> Segment<F> {
-        Segment { path: self.path.clone(), file: self.file.clone(), index: self.index.clone(), ..*self }
-    }
-}
-
-impl<F: DiskFile> Segment<F> {
+impl Segment {
     /// A segment of `len` bytes without records.
-    pub(crate) fn new(id: u32, path: &str, file: Arc<F>, header: SegmentHeader, len: u64) -> Segment<F> {
+    pub(crate) fn new(id: u32, path: &str, file: Arc<dyn DiskFile>, header: SegmentHeader, len: u64) -> Segment {
         let end = Revision::default();
         let summary = Summary { len, end, record_bytes: 0, sum: 0, dropped: 0, chain: 0, cleaned: NEVER_COMPACTED };
         let (salt, chain_seed) = (header.salt(), header.chain_seed);
@@ -103,7 +97,7 @@ impl<F: DiskFile> Segment<F> {
 }
 
 /// The position of the only one of these segments that can hold `revision`. Their number, if it is newer than all.
-pub(crate) fn position_of<F>(sealed: &[Arc<Segment<F>>], revision: Revision) -> usize {
+pub(crate) fn position_of(sealed: &[Arc<Segment>], revision: Revision) -> usize {
     match sealed.last() {
         Some(last) if last.summary.end < revision => sealed.len(),
         _ => sealed.partition_point(|segment| segment.summary.end < revision),

@@ -14,8 +14,8 @@ use crate::revision::Revision;
 
 /// A cursor over the key changes in the log.
 #[derive(Debug)]
-pub(crate) struct Walk<F> {
-    log: Log<F>,
+pub(crate) struct Walk {
+    log: Log,
     /// Position of the current segment in the log.
     segment: usize,
     cursor: Cursor,
@@ -26,21 +26,21 @@ pub(crate) struct Walk<F> {
     read_bytes: usize,
 }
 
-impl<F: DiskFile> Log<F> {
+impl Log {
     /// Starts a walk at `from` that reads at least `read_bytes` at a time.
-    pub(crate) fn walk_from(&self, from: Revision, read_bytes: usize) -> Walk<F> {
+    pub(crate) fn walk_from(&self, from: Revision, read_bytes: usize) -> Walk {
         let (segment, at) = self.segment_of(from);
         Walk { cursor: segment.index.seek(from), from, ..self.walk_in(at, read_bytes) }
     }
 
     /// Starts a walk at the start of the segment at this position.
-    pub(crate) fn walk_in(&self, segment: usize, read_bytes: usize) -> Walk<F> {
+    pub(crate) fn walk_in(&self, segment: usize, read_bytes: usize) -> Walk {
         let (cursor, from, ahead) = Default::default();
         Walk { log: self.clone(), segment, cursor, from, ahead, read_bytes }
     }
 }
 
-impl<F: DiskFile> Iterator for Walk<F> {
+impl Iterator for Walk {
     type Item = Found;
 
     fn next(&mut self) -> Option<Found> {
@@ -58,9 +58,9 @@ impl<F: DiskFile> Iterator for Walk<F> {
     }
 }
 
-impl<F: DiskFile> Walk<F> {
+impl Walk {
     /// The log as it was when the walk started.
-    pub(crate) fn log(&self) -> &Log<F> {
+    pub(crate) fn log(&self) -> &Log {
         &self.log
     }
 

@@ -13,24 +13,24 @@ use crate::revlog::item::{Item, ItemKind, Prelude, take_varint};
 use crate::storage::{FRAME_CHECKPOINT, FRAME_PART, Name};
 
 /// The revision logs to merge.
-pub struct Copies<D: Disk> {
-    pub(super) logs: Vec<LogCopy<D>>,
-    pub(super) twins: Vec<Twin<D::File>>,
+pub struct Copies {
+    pub(super) logs: Vec<LogCopy>,
+    pub(super) twins: Vec<Twin>,
     /// The highest compacted revision that is known.
     pub(super) compacted: i64,
 }
 
 /// One log. A directory has two while a snapshot is being installed.
-pub(super) struct LogCopy<D: Disk> {
+pub(super) struct LogCopy {
     /// Its name in messages.
     pub(super) name: String,
-    pub(super) disk: D,
-    pub(super) segments: Vec<Segment<D::File>>,
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) segments: Vec<Segment>,
     is_merged: bool,
 }
 
-pub(super) struct Segment<F> {
-    pub(super) file: Arc<File<F>>,
+pub(super) struct Segment {
+    pub(super) file: Arc<File>,
     /// Whether it begins the log, or directly follows the last frame of the previous segment.
     pub(super) is_linked: bool,
     /// Whether it was written by applying entries. Only then does it have every item.
@@ -61,25 +61,25 @@ struct FirstPrelude {
     is_checkpoint: bool,
 }
 
-impl<D: Disk> Default for Copies<D> {
+impl Default for Copies {
     fn default() -> Self {
         Copies { logs: Vec::new(), twins: Vec::new(), compacted: NEVER_COMPACTED }
     }
 }
 
-impl<D: Disk> Copies<D> {
+impl Copies {
     /// Reads the revision log in `dir`, if there is one. `name` identifies it in messages. Returns the last entry
     /// that it is known to have applied.
     ///
     /// # Errors
     /// If a file cannot be read, or has a newer format.
-    pub fn add(&mut self, name: &str, disk: &D, dir: &str) -> Result<Index, Fault> {
+    pub fn add(&mut self, name: &str, disk: &dyn Disk, dir: &str) -> Result<Index, Fault> {
         let files = match disk.list(dir) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Index(0)),
             files => files.map_err(|error| Fault::disk(dir, error))?,
         };
         let names: Vec<Name> = files.iter().filter_map(|file| Name::parse(file)).collect();
-        let mut logs: Vec<Vec<Segment<D::File>>> = Vec::new();
+        let mut logs: Vec<Vec<Segment>> = Vec::new();
         for name in names.iter().filter(|name| !names.iter().any(|other| name.is_replaced_by(other))) {
             let seed = logs.last().and_then(|log| log.last()?.chain).unwrap_or(0);
             let Some(segment) = self.read(disk, dir, *name, seed)? else { continue };
@@ -92,7 +92,7 @@ impl<D: Disk> Copies<D> {
         let applied = logs.iter().flatten().map(|segment| segment.applied).max().unwrap_or(Index(0));
         for mut segments in logs {
             bound_snapshot(&mut segments);
-            self.logs.push(LogCopy { name: name.to_owned(), disk: disk.clone(), segments, is_merged: false });
+            self.logs.push(LogCopy { name: name.to_owned(), disk: disk.shared(), segments, is_merged: false });
         }
         Ok(applied)
     }
@@ -101,7 +101,7 @@ impl<D: Disk> Copies<D> {
     ///
     /// # Errors
     /// If a file cannot be read.
-    pub fn set_merged(&mut self, disk: &D, dir: &str, revision: i64) -> Result<(), Fault> {
+    pub fn set_merged(&mut self, disk: &dyn Disk, dir: &str, revision: i64) -> Result<(), Fault> {
         let mut merged = Copies::default();
         merged.add("the replayed write-ahead log", disk, dir)?;
         self.logs.retain(|log| !log.is_merged);
@@ -128,7 +128,7 @@ impl<D: Disk> Copies<D> {
     }
 
     /// Scans a segment. `seed` is tried if its own is lost. `None` for a file of another kind or number.
-    fn read(&mut self, disk: &D, dir: &str, name: Name, seed: u32) -> Result<Option<Segment<D::File>>, Fault> {
+    fn read(&mut self, disk: &dyn Disk, dir: &str, name: Name, seed: u32) -> Result<Option<Segment>, Fault> {
         let path = name.path(dir);
         let mut scanner = SegmentScanner::open(disk, &path, SegmentPosition::Sealed)?;
         let is_foreign = |header: SegmentHeader| (header.kind, header.sequence) != (LogKind::REVISIONS, name.last);
@@ -192,13 +192,13 @@ impl<D: Disk> Copies<D> {
     }
 }
 
-impl<F> Segment<F> {
+impl Segment {
     /// The salt covers the seed, and is known even if the header is lost.
     fn has_seed(&self, chain_seed: u32) -> bool {
         self.has_salt && salt_of(self.name, chain_seed) == self.file.salt
     }
 
-    fn follows(&self, previous: &Segment<F>) -> bool {
+    fn follows(&self, previous: &Segment) -> bool {
         previous.name.last.checked_add(1) == Some(self.name.first)
             && (previous.name.generation == 0 || previous.has_end)
             && previous.chain.is_none_or(|chain| self.has_seed(chain))
@@ -210,7 +210,7 @@ fn salt_of(name: Name, chain_seed: u32) -> u32 {
 }
 
 /// Takes the compacted revision of the parts of a snapshot from the next prelude.
-fn bound_snapshot<F>(segments: &mut [Segment<F>]) {
+fn bound_snapshot(segments: &mut [Segment]) {
     let (mut floor, mut ceiling) = (NEVER_COMPACTED, None);
     for segment in segments.iter_mut().rev() {
         if !segment.is_from_snapshot {

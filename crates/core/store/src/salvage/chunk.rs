@@ -21,15 +21,15 @@ const SEARCHED_BYTES_MAX: usize = 16 << 10;
 const TWINS_MAX: usize = 64;
 
 /// An open segment.
-pub(super) struct File<F> {
-    pub(super) file: Arc<LenientFile<F>>,
+pub(super) struct File {
+    pub(super) file: Arc<LenientFile>,
     pub(super) path: String,
     pub(super) salt: u32,
 }
 
 /// The body of a frame that another log may have too.
-pub(super) struct Twin<F> {
-    pub(super) file: Arc<File<F>>,
+pub(super) struct Twin {
+    pub(super) file: Arc<File>,
     pub(super) body: Range<u64>,
     pub(super) is_damaged: bool,
 }
@@ -51,9 +51,9 @@ pub(super) struct Chunk {
     pub(super) pieces: Vec<Piece>,
 }
 
-impl<F: DiskFile> File<F> {
+impl File {
     /// Decodes a result of the scan of this segment.
-    pub(super) fn chunk(&self, scanned: Scanned, twins: &[Twin<F>]) -> Result<Chunk, Fault> {
+    pub(super) fn chunk(&self, scanned: Scanned, twins: &[Twin]) -> Result<Chunk, Fault> {
         let gap = match scanned {
             Scanned::Frame(frame) => return Ok(self.intact(frame.kind, &frame.body, frame.offset)),
             Scanned::Gap(gap) if matches!(gap.lost, Lost::Nothing | Lost::Body(0)) => return Ok(Chunk::default()),
@@ -114,8 +114,8 @@ impl<F: DiskFile> File<F> {
 
     /// Completes a damaged body with items from frames of the same length. The checksum in `header` proves the result.
     /// Only this combines copies of a checkpoint, whose items have no revision.
-    fn patched(&self, header: &[u8], body: &[u8], offset: u64, twins: &[Twin<F>]) -> Result<Option<Bytes>, Fault> {
-        let is_candidate = |twin: &&Twin<F>| {
+    fn patched(&self, header: &[u8], body: &[u8], offset: u64, twins: &[Twin]) -> Result<Option<Bytes>, Fault> {
+        let is_candidate = |twin: &&Twin| {
             twin.body.end - twin.body.start == body.len() as u64 && (twin.is_damaged || twin.body.start == offset)
         };
         let own = self.items(body, offset);

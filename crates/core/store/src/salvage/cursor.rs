@@ -92,12 +92,12 @@ impl Between {
     }
 }
 
-pub(super) struct Cursor<'a, D: Disk> {
-    copies: &'a Copies<D>,
-    pub(super) log: &'a LogCopy<D>,
+pub(super) struct Cursor<'a> {
+    copies: &'a Copies,
+    pub(super) log: &'a LogCopy,
     /// The position of the current segment.
     segment: usize,
-    scanner: Option<SegmentScanner<D::File>>,
+    scanner: Option<SegmentScanner>,
     /// The rest of the current chunk, and the end of the batch that it completes.
     pieces: std::vec::IntoIter<Piece>,
     end: Option<Prelude>,
@@ -109,8 +109,8 @@ pub(super) struct Cursor<'a, D: Disk> {
     pub(super) members: BTreeSet<MemberId>,
 }
 
-impl<'a, D: Disk> Cursor<'a, D> {
-    pub(super) fn new(copies: &'a Copies<D>, log: &'a LogCopy<D>) -> Self {
+impl<'a> Cursor<'a> {
+    pub(super) fn new(copies: &'a Copies, log: &'a LogCopy) -> Self {
         Cursor {
             copies,
             log,
@@ -167,7 +167,7 @@ impl<'a, D: Disk> Cursor<'a, D> {
                 between.lose(UNKNOWN_BYTES);
             }
             // Items after a torn write are committed data too.
-            self.scanner = Some(SegmentScanner::open(&self.log.disk, &segment.file.path, SegmentPosition::Sealed)?);
+            self.scanner = Some(SegmentScanner::open(&*self.log.disk, &segment.file.path, SegmentPosition::Sealed)?);
             return Ok(());
         };
         let Some(scanned) = scanner.next()? else {

@@ -62,7 +62,7 @@ impl Deletions {
     }
 
     /// The keys of the merged store that may lack a deletion, and a point before all such deletions.
-    pub(super) fn doubtful<F: DiskFile>(&self, keys: &Keys, log: &Log<F>) -> (Vec<Bytes>, Option<Point>) {
+    pub(super) fn doubtful(&self, keys: &Keys, log: &Log) -> (Vec<Bytes>, Option<Point>) {
         let (mut doubtful, mut first) = (Vec::new(), None::<Point>);
         let Some(droppable) = self.swept.iter().map(|swept| swept.droppable).max() else { return (doubtful, first) };
         let mut scan = keys.scan(KeyRange::ALL);

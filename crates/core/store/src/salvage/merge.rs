@@ -40,8 +40,8 @@ pub enum Error {
     TooMany,
 }
 
-pub(super) struct Merge<'a, D: Disk> {
-    cursors: Vec<Cursor<'a, D>>,
+pub(super) struct Merge<'a> {
+    cursors: Vec<Cursor<'a>>,
     /// The next step of each cursor.
     steps: Vec<Option<Step>>,
     /// The revision of the wanted state. A segment with a higher ceiling may lack keys of that state.
@@ -63,8 +63,8 @@ pub(super) struct Merge<'a, D: Disk> {
     unproven: Option<State>,
 }
 
-impl<'a, D: Disk> Merge<'a, D> {
-    pub(super) fn new(copies: &'a Copies<D>, revision: i64) -> Result<Self, Error> {
+impl<'a> Merge<'a> {
+    pub(super) fn new(copies: &'a Copies, revision: i64) -> Result<Self, Error> {
         if copies.logs.len() > Logs::BITS as usize {
             return Err(Error::TooMany);
         }

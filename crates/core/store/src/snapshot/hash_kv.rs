@@ -24,13 +24,13 @@ struct Newest {
 
 /// The hash of the history up to a main revision; 0 means all of it. Users, roles and other non-key data are ignored.
 /// Reads all rows twice and holds every key in memory.
-pub fn hash_kv<S: ReadAt>(source: S, revision: i64) -> Result<HashKv, ReadError> {
+pub fn hash_kv(source: &dyn ReadAt, revision: i64) -> Result<HashKv, ReadError> {
     let image = Image::open(source).map_err(fault)?;
     let meta = bucket(&image, name::META)?;
     let compacted = compaction(&meta, name::SCHEDULED_COMPACT)?.max(compaction(&meta, name::FINISHED_COMPACT)?);
     let mut current = compacted.max(FIRST_REVISION);
     let mut newest: BTreeMap<Bytes, Newest> = BTreeMap::new();
-    for row in stored_rows(&image)? {
+    for row in stored_rows(source)? {
         let Record { revision: at, key, .. } = row?;
         current = current.max(at.main);
         if revision == 0 || at.main <= revision {
@@ -46,7 +46,7 @@ pub fn hash_kv<S: ReadAt>(source: S, revision: i64) -> Result<HashKv, ReadError>
     }
     let hash_revision = if revision == 0 { current } else { revision };
     let mut hash = KvHash::new(hash_revision, compacted);
-    for row in stored_rows(&image)? {
+    for row in stored_rows(source)? {
         let Record { revision: at, tombstone, key, kv } = row?;
         let is_newest = newest.get(&key).is_some_and(|newest| {
             // As in `hashes`, a key that a transaction deletes and puts again does not count at that revision.
@@ -69,12 +69,12 @@ pub struct Position {
 }
 
 /// Reads the position of an image. Reads all rows, and no buckets other than `key` and `meta`.
-pub fn position<S: ReadAt>(source: S) -> Result<Position, Fault> {
+pub fn position(source: &dyn ReadAt) -> Result<Position, Fault> {
     let image = Image::open(source).map_err(fault)?;
     let meta = bucket(&image, name::META)?;
     let compacted = compaction(&meta, name::SCHEDULED_COMPACT)?.max(compaction(&meta, name::FINISHED_COMPACT)?);
     let mut revision = compacted.max(FIRST_REVISION);
-    for row in stored_rows(&image)? {
+    for row in stored_rows(source)? {
         revision = revision.max(row?.revision.main);
     }
     let applied = number(&meta, name::CONSISTENT_INDEX)?.unwrap_or_default();

@@ -49,7 +49,7 @@ use crate::v2_store::V2Store;
 
 pub use hash_kv::{Position, hash_kv, position};
 pub use metadata::Metadata;
-pub use read::Reader;
+pub use read::{Reader, stored_rows};
 pub use write::{Pair, Plan, WriteError, hash, pairs};
 
 pub use crate::records::RowSize;
@@ -101,7 +101,7 @@ pub fn lineage(snapshot_data: &[u8]) -> Option<Lineage> {
 ///
 /// # Errors
 /// [`Fault::Image`] if the image is invalid.
-pub fn conf_state<S: bolt::ReadAt>(source: S, snapshot_data: &[u8]) -> Result<ConfState, Fault> {
+pub fn conf_state(source: &dyn bolt::ReadAt, snapshot_data: &[u8]) -> Result<ConfState, Fault> {
     let metadata = Reader::open(source)?.metadata().clone();
     Ok(state(metadata, Index(0), Term(0), None, snapshot_data).roster.fitting_conf_state(None))
 }
@@ -132,7 +132,7 @@ pub fn has_chain(snapshot_data: &[u8]) -> bool {
 ///
 /// # Errors
 /// [`Fault::Image`] if the image is invalid or differs from the one that was sent.
-pub fn check<S: bolt::ReadAt>(source: S, snapshot_data: &[u8]) -> Result<(), Fault> {
+pub fn check(source: &dyn bolt::ReadAt, snapshot_data: &[u8]) -> Result<(), Fault> {
     let mut sum = 0u64;
     let metadata = Reader::open(source)?.rows(|row| {
         sum = sum.wrapping_add(crate::chain::change(row.tombstone, row.revision, &row.kv));

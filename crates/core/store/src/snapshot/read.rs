@@ -26,8 +26,8 @@ use crate::roster::{Roster, conf_state_from_json, downgrade_from_json, member_fr
 
 /// An open image. Its metadata has been read, and its rows can be streamed.
 #[derive(Debug)]
-pub struct Reader<S> {
-    image: Image<S>,
+pub struct Reader<'a> {
+    image: Image<'a>,
     /// Leases without their keys, and a revision that the rows may raise.
     metadata: Metadata,
     /// The revision of the last finished compaction.
@@ -36,12 +36,12 @@ pub struct Reader<S> {
     bump: i64,
 }
 
-impl<S: ReadAt> Reader<S> {
+impl<'a> Reader<'a> {
     /// Reads everything but the rows.
     ///
     /// # Errors
     /// [`Fault::Image`] when the bytes are not an image of etcd 3.5 or later.
-    pub fn open(source: S) -> Result<Reader<S>, Fault> {
+    pub fn open(source: &'a dyn ReadAt) -> Result<Reader<'a>, Fault> {
         Reader::open_with(source, |term| {
             term.ok_or_else(|| {
                 malformed("it has no term, so it was written by an etcd older than 3.5: upgrade it to 3.5 first")
@@ -54,11 +54,11 @@ impl<S: ReadAt> Reader<S> {
     ///
     /// # Errors
     /// [`Fault::Image`] when the bytes are not an image of etcd.
-    pub fn open_backup(source: S) -> Result<Reader<S>, Fault> {
+    pub fn open_backup(source: &'a dyn ReadAt) -> Result<Reader<'a>, Fault> {
         Reader::open_with(source, |term| Ok(term.unwrap_or_default()))
     }
 
-    fn open_with(source: S, term: impl FnOnce(Option<Term>) -> Result<Term, Fault>) -> Result<Reader<S>, Fault> {
+    fn open_with(source: &'a dyn ReadAt, term: fn(Option<Term>) -> Result<Term, Fault>) -> Result<Reader<'a>, Fault> {
         let image = Image::open(source).map_err(fault)?;
         let meta = bucket(&image, name::META)?;
         let term = term(number(&meta, name::TERM)?.map(Term))?;
@@ -79,7 +79,7 @@ impl<S: ReadAt> Reader<S> {
 
     /// Raises the image's revision by `bump` and compacts to the new revision, like `etcdutl snapshot restore
     /// --bump-revision`. This adds one row without a key.
-    pub(crate) fn raised_by(self, bump: i64) -> Reader<S> {
+    pub(crate) fn raised_by(self, bump: i64) -> Reader<'a> {
         Reader { bump, ..self }
     }
 
@@ -97,6 +97,10 @@ impl<S: ReadAt> Reader<S> {
     ///
     /// One row may have no key: `etcdutl snapshot restore --bump-revision` adds it to raise the revision.
     pub fn rows(self, mut each: impl FnMut(Record) -> Result<(), Fault>) -> Result<Metadata, Fault> {
+        self.visit_rows(&mut each)
+    }
+
+    fn visit_rows(self, each: &mut dyn FnMut(Record) -> Result<(), Fault>) -> Result<Metadata, Fault> {
         let mut metadata = self.metadata.clone();
         let mut key_leases: BTreeMap<Bytes, LeaseId> = BTreeMap::new();
         let unfinished = (self.finished < metadata.compacted).then(|| self.newest_compacted()).transpose()?;
@@ -137,11 +141,6 @@ impl<S: ReadAt> Reader<S> {
         Ok(metadata)
     }
 
-    /// The rows as they are stored, in revision order. They include those that an unfinished compaction would drop.
-    pub fn stored_rows(&self) -> Result<impl Iterator<Item = Result<Record, Fault>>, Fault> {
-        stored_rows(&self.image)
-    }
-
     /// The newest row of every key at or below the compacted revision.
     fn newest_compacted(&self) -> Result<BTreeMap<Bytes, Revision>, Fault> {
         let mut newest = BTreeMap::new();
@@ -174,7 +173,10 @@ impl<S: ReadAt> Reader<S> {
     }
 }
 
-pub(super) fn stored_rows<S: ReadAt>(image: &Image<S>) -> Result<impl Iterator<Item = Result<Record, Fault>>, Fault> {
+/// The rows of an image as they are stored, in revision order. They include those that an unfinished compaction would
+/// drop.
+pub fn stored_rows(source: &dyn ReadAt) -> Result<impl Iterator<Item = Result<Record, Fault>>, Fault> {
+    let image = &Image::open(source).map_err(fault)?;
     let rows = bucket(image, name::KEY)?.entries();
     Ok(rows.map(|pair| {
         let (key, value) = pair.map_err(fault)?;
@@ -215,7 +217,7 @@ fn revision(bytes: &[u8]) -> Option<(Revision, &[u8])> {
     (main >= 0 && revision[8] == b'_').then_some((Revision { main, sub }, rest))
 }
 
-fn auth<S: ReadAt>(image: &Image<S>) -> Result<Auth, Fault> {
+fn auth(image: &Image<'_>) -> Result<Auth, Fault> {
     let mut auth = Auth::default();
     if let Some(status) = image.bucket(name::AUTH).map_err(fault)? {
         let enabled = status.get(name::AUTH_ENABLED).map_err(fault)?.map(|value| value.as_ref() == [1]);
@@ -258,7 +260,7 @@ fn check_name(kind: &str, key: &[u8], name: &[u8]) -> Result<(), Fault> {
     Err(malformed(format!("{kind} \"{}\" {problem}", key.escape_ascii())))
 }
 
-fn leases<S: ReadAt>(image: &Image<S>) -> Result<Leases, Fault> {
+fn leases(image: &Image<'_>) -> Result<Leases, Fault> {
     let mut leases = Leases::default();
     for pair in pairs(image, name::LEASE)? {
         let (key, value) = pair?;
@@ -271,7 +273,7 @@ fn leases<S: ReadAt>(image: &Image<S>) -> Result<Leases, Fault> {
     Ok(leases)
 }
 
-fn alarms<S: ReadAt>(image: &Image<S>) -> Result<Alarms, Fault> {
+fn alarms(image: &Image<'_>) -> Result<Alarms, Fault> {
     let mut alarms = Alarms::default();
     for pair in pairs(image, name::ALARM)? {
         let (key, _) = pair?;
@@ -281,7 +283,7 @@ fn alarms<S: ReadAt>(image: &Image<S>) -> Result<Alarms, Fault> {
     Ok(alarms)
 }
 
-fn roster<S: ReadAt>(image: &Image<S>, meta: &Bucket<'_, S>) -> Result<Roster, Fault> {
+fn roster(image: &Image<'_>, meta: &Bucket<'_>) -> Result<Roster, Fault> {
     let mut members = Vec::new();
     for pair in pairs(image, name::MEMBERS)? {
         let (key, value) = pair?;
@@ -302,21 +304,21 @@ fn roster<S: ReadAt>(image: &Image<S>, meta: &Bucket<'_, S>) -> Result<Roster, F
     Ok(Roster::restore(members, removed, version, downgrade, conf_state.unwrap_or_default()))
 }
 
-pub(super) fn bucket<'a, S: ReadAt>(image: &'a Image<S>, bucket: &[u8]) -> Result<Bucket<'a, S>, Fault> {
+pub(super) fn bucket<'a>(image: &Image<'a>, bucket: &[u8]) -> Result<Bucket<'a>, Fault> {
     let found = image.bucket(bucket).map_err(fault)?;
     found.ok_or_else(|| malformed(format!("it has no bucket {}", String::from_utf8_lossy(bucket))))
 }
 
 /// All pairs of a bucket; none if there is no such bucket.
-fn pairs<'a, S: ReadAt>(
-    image: &'a Image<S>,
+fn pairs<'a>(
+    image: &Image<'a>,
     bucket: &[u8],
-) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), Fault>> + use<'a, S>, Fault> {
+) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), Fault>> + use<'a>, Fault> {
     let found = image.bucket(bucket).map_err(fault)?;
     Ok(found.map(|bucket| bucket.entries()).into_iter().flatten().map(|pair| pair.map_err(fault)))
 }
 
-pub(super) fn number<S: ReadAt>(meta: &Bucket<'_, S>, key: &[u8]) -> Result<Option<u64>, Fault> {
+pub(super) fn number(meta: &Bucket<'_>, key: &[u8]) -> Result<Option<u64>, Fault> {
     let Some(value) = meta.get(key).map_err(fault)? else { return Ok(None) };
     let bytes = value.as_ref().try_into();
     let bytes = bytes.map_err(|_| malformed(format!("{} is not a number", String::from_utf8_lossy(key))))?;
@@ -324,7 +326,7 @@ pub(super) fn number<S: ReadAt>(meta: &Bucket<'_, S>, key: &[u8]) -> Result<Opti
 }
 
 /// Reads a compacted revision from the meta bucket.
-pub(super) fn compaction<S: ReadAt>(meta: &Bucket<'_, S>, key: &[u8]) -> Result<i64, Fault> {
+pub(super) fn compaction(meta: &Bucket<'_>, key: &[u8]) -> Result<i64, Fault> {
     let Some(value) = meta.get(key).map_err(fault)? else { return Ok(NEVER_COMPACTED) };
     match revision(&value) {
         Some((revision, [])) => Ok(revision.main),

@@ -107,7 +107,7 @@ fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
 
 fn read(bytes: &[u8]) -> Result<(Metadata, Vec<Record>), Fault> {
     let mut rows = Vec::new();
-    let metadata = Reader::open(bytes)?.rows(|row| {
+    let metadata = Reader::open(&bytes)?.rows(|row| {
         rows.push(row);
         Ok(())
     })?;
@@ -166,7 +166,7 @@ fn an_image_round_trips() {
 fn an_empty_store_has_all_buckets() {
     let empty = Metadata { revision: 1, compacted: -1, ..Metadata::default() };
     let bytes = image(&empty, &[]);
-    let names = Image::open(&bytes[..]).unwrap().bucket_names().unwrap();
+    let names = Image::open(&bytes).unwrap().bucket_names().unwrap();
     let all =
         ["alarm", "auth", "authRoles", "authUsers", "cluster", "key", "lease", "members", "members_removed", "meta"];
     assert_eq!(names, all);
@@ -220,7 +220,7 @@ fn a_backup_needs_no_term() {
     // etcd 3.4 keeps no term.
     let old = bare(&[("key", &[]), ("meta", &[(b"consistent_index", &[0, 0, 0, 0, 0, 0, 0, 9])])]);
     refused(&old, "older than 3.5");
-    assert_eq!(Reader::open_backup(&old[..]).unwrap().metadata().applied, Index(9));
+    assert_eq!(Reader::open_backup(&old).unwrap().metadata().applied, Index(9));
 }
 
 #[test]

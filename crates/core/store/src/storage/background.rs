@@ -9,9 +9,9 @@ use crate::hashes::Hashes;
 use crate::ids::Index;
 
 /// The state of the rewrite and of the compaction hashes.
-pub(crate) struct Background<D: Disk> {
+pub(crate) struct Background {
     /// The rewrite in progress.
-    pub(crate) sweep: Option<SharedSweep<D>>,
+    pub(crate) sweep: Option<SharedSweep>,
     /// An entry at or after the latest compaction. 0 if that was durable when the store was opened.
     pub(crate) compacted_by: Index,
     /// Set if the last rewrite ran out of space.
@@ -23,11 +23,11 @@ pub(crate) struct Background<D: Disk> {
     /// Whether that defragmentation has yet to examine the active segment.
     pub(crate) may_seal: bool,
     /// Unfinished hashes keep deleted files open, so their space is not freed.
-    pub(crate) hashes: Hashes<D>,
+    pub(crate) hashes: Hashes,
 }
 
-impl<D: Disk> Default for Background<D> {
-    fn default() -> Background<D> {
+impl Default for Background {
+    fn default() -> Background {
         Background {
             sweep: None,
             compacted_by: Index(0),
@@ -40,15 +40,15 @@ impl<D: Disk> Default for Background<D> {
     }
 }
 
-impl<D: Disk> fmt::Debug for Background<D> {
+impl fmt::Debug for Background {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "Background {{ sweep: {}, hashes: {:?} }}", self.sweep.is_some(), self.hashes)
     }
 }
 
-impl<D: Disk> Background<D> {
+impl Background {
     /// The state that survives installing a snapshot: everything except the rewrite and its backoff.
-    pub(crate) fn after_install(self) -> Background<D> {
+    pub(crate) fn after_install(self) -> Background {
         Background { sweep: None, backoff: None, hashes: self.hashes.after_install(), ..self }
     }
 

@@ -15,12 +15,7 @@ pub(crate) const FRAME_PART: u8 = 3;
 pub(crate) const FRAME_UNFINISHED: u8 = 4;
 
 /// Appends one frame; returns where its body begins.
-pub(super) fn append<F: disk::DiskFile>(
-    segment: &mut SegmentWriter<F>,
-    path: &str,
-    kind: u8,
-    body: &[u8],
-) -> Result<u64, Fault> {
+pub(super) fn append(segment: &mut SegmentWriter, path: &str, kind: u8, body: &[u8]) -> Result<u64, Fault> {
     let offsets = segment.append(&[(kind, &[body])]).map_err(|error| Fault::disk(path, error))?;
     Ok(offsets[0])
 }

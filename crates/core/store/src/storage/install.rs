@@ -19,24 +19,24 @@ use crate::revision::Revision;
 use crate::state::State;
 
 /// Writes the new log.
-pub(crate) struct Installer<D: Disk> {
-    layout: Layout<D>,
+pub(crate) struct Installer {
+    layout: Layout,
     base: u64,
-    part: Part<D>,
+    part: Part,
     name: Name,
     names: Vec<Name>,
     next_id: u32,
     keys: Keys,
 }
 
-impl<D: Disk> Installer<D> {
+impl Installer {
     /// Starts a new log after that of `writer`.
-    pub(crate) fn new(writer: &Writer<D>) -> Result<Installer<D>, Fault> {
+    pub(crate) fn new(writer: &Writer) -> Result<Installer, Fault> {
         let layout = writer.layout.clone();
         remove_after(&layout, writer.active.last)?;
         let name = Name::of(writer.active.last + 1);
         let next_id = writer.next_id;
-        let part = Part::create(&layout.disk, name.path(&layout.dir), name.last, 0, next_id, None)?;
+        let part = Part::create(&*layout.disk, name.path(&layout.dir), name.last, 0, next_id, None)?;
         Ok(Installer {
             layout,
             base: name.first,
@@ -75,7 +75,7 @@ impl<D: Disk> Installer<D> {
 
     fn next_part(&mut self) -> Result<(), Fault> {
         let name = Name::of(self.name.last + 1);
-        self.part.continue_in(&self.layout.disk, name.path(&self.layout.dir), name.last, self.next_id)?;
+        self.part.continue_in(&*self.layout.disk, name.path(&self.layout.dir), name.last, self.next_id)?;
         self.names.push(self.name);
         self.name = name;
         self.next_id += 1;
@@ -84,7 +84,7 @@ impl<D: Disk> Installer<D> {
 
     /// Commits the new log and removes the old one. `state` has everything except the keys and the hash chain, which is
     /// `chain`.
-    pub(crate) fn finish(self, mut state: State, chain: Chain, old: &Writer<D>) -> Result<(Writer<D>, State), Fault> {
+    pub(crate) fn finish(self, mut state: State, chain: Chain, old: &Writer) -> Result<(Writer, State), Fault> {
         let Installer { layout, base, mut part, name, mut names, next_id, keys } = self;
         part.close()?;
         let log = part.into_log();
@@ -110,7 +110,7 @@ impl<D: Disk> Installer<D> {
 
 /// Removes the segments after `last`, left by an installation that ran out of space. The newest is removed first,
 /// because only it can hold the checkpoint that would commit the others.
-fn remove_after<D: Disk>(layout: &Layout<D>, last: u64) -> Result<(), Fault> {
+fn remove_after(layout: &Layout, last: u64) -> Result<(), Fault> {
     let files = layout.disk.list(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
     let mut left: Vec<(u64, String)> = files
         .into_iter()

@@ -1,6 +1,7 @@
 //! The directory of the revision log: its location and size limits, and finding and removing its files.
 
 use disk::{Disk, SegmentPosition, SegmentReader};
+use std::sync::Arc;
 
 use super::frame::FRAME_CHECKPOINT;
 use super::name::{INDEX, Name, TEMPORARY};
@@ -8,8 +9,8 @@ use crate::fault::Fault;
 
 /// Where and how a log is written.
 #[derive(Clone, Debug)]
-pub(crate) struct Layout<D> {
-    pub(crate) disk: D,
+pub(crate) struct Layout {
+    pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: String,
     /// A segment that has reached this length gets a successor.
     pub(crate) segment_bytes: u64,
@@ -21,7 +22,7 @@ pub(crate) struct Layout<D> {
     pub(crate) sweep_reserve_bytes: u64,
 }
 
-impl<D: Disk> Layout<D> {
+impl Layout {
     /// The path of a file in the directory.
     pub(super) fn path(&self, file: &str) -> String {
         if self.dir.is_empty() { file.to_owned() } else { format!("{}/{file}", self.dir) }
@@ -34,7 +35,7 @@ impl<D: Disk> Layout<D> {
 }
 
 /// Whether the directory contains a log. The files of an interrupted creation are not a log.
-pub(crate) fn exists<D: Disk>(disk: &D, dir: &str) -> Result<bool, Fault> {
+pub(crate) fn exists(disk: &dyn Disk, dir: &str) -> Result<bool, Fault> {
     let disk_fault = |error| Fault::disk(dir, error);
     if !disk.exists(dir).map_err(disk_fault)? {
         return Ok(false);
@@ -49,9 +50,9 @@ pub(crate) fn exists<D: Disk>(disk: &D, dir: &str) -> Result<bool, Fault> {
 }
 
 /// Removes the files of an interrupted creation.
-pub(super) fn clear<D: Disk>(layout: &Layout<D>) -> Result<(), Fault> {
+pub(super) fn clear(layout: &Layout) -> Result<(), Fault> {
     let Layout { disk, dir, .. } = layout;
-    if exists(disk, dir)? {
+    if exists(disk.as_ref(), dir)? {
         return Err(Fault::disk(dir, std::io::ErrorKind::AlreadyExists.into()));
     }
     for file in disk.list(dir).map_err(|error| Fault::disk(dir, error))? {
@@ -62,7 +63,7 @@ pub(super) fn clear<D: Disk>(layout: &Layout<D>) -> Result<(), Fault> {
     Ok(())
 }
 
-pub(super) fn remove<D: Disk>(layout: &Layout<D>, file: &str) -> Result<(), Fault> {
+pub(super) fn remove(layout: &Layout, file: &str) -> Result<(), Fault> {
     let path = layout.path(file);
     layout.disk.remove(&path).map_err(|error| Fault::disk(&path, error))
 }

@@ -38,14 +38,14 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    pub(super) fn new<F>(dead: BTreeMap<u32, u64>, sealed: &[Arc<Segment<F>>]) -> Ledger {
+    pub(super) fn new(dead: BTreeMap<u32, u64>, sealed: &[Arc<Segment>]) -> Ledger {
         let mut ledger = Ledger { dead, ..Ledger::default() };
         ledger.recount(sealed);
         ledger
     }
 
     /// Recomputes the totals after segments have been replaced.
-    pub(super) fn recount<F>(&mut self, sealed: &[Arc<Segment<F>>]) {
+    pub(super) fn recount(&mut self, sealed: &[Arc<Segment>]) {
         self.sealed_bytes = 0;
         self.reclaimable_bytes = self.dead.values().sum();
         for segment in sealed {
@@ -54,7 +54,7 @@ impl Ledger {
     }
 
     /// Adds a segment that has been sealed.
-    pub(super) fn seal<F>(&mut self, segment: &Segment<F>) {
+    pub(super) fn seal(&mut self, segment: &Segment) {
         assert!(segment.summary.record_bytes <= segment.summary.len, "the records fit in their segment");
         self.sealed_bytes += segment.summary.len;
         self.reclaimable_bytes += segment.summary.len - segment.summary.record_bytes;
@@ -69,7 +69,7 @@ impl Ledger {
     }
 
     /// A copy of what is known about these segments.
-    pub(super) fn known_in<F>(&self, segments: &[Arc<Segment<F>>]) -> KnownDead {
+    pub(super) fn known_in(&self, segments: &[Arc<Segment>]) -> KnownDead {
         KnownDead(segments.iter().filter_map(|it| Some((it.id, self.known.0.get(&it.id)?.clone()))).collect())
     }
 
@@ -80,7 +80,7 @@ impl Ledger {
     }
 
     /// The bytes of live records in a segment.
-    pub(super) fn live_bytes<F>(&self, segment: &Segment<F>) -> u64 {
+    pub(super) fn live_bytes(&self, segment: &Segment) -> u64 {
         segment.summary.record_bytes.saturating_sub(self.dead.get(&segment.id).copied().unwrap_or(0))
     }
 

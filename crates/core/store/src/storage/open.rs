@@ -21,8 +21,8 @@ use crate::revlog::item::{Item, ItemKind, PRELUDE_BYTES, take_varint};
 use crate::state::State;
 
 /// An open log, and the state at its end.
-pub(crate) struct Opened<D: Disk> {
-    pub(crate) writer: Writer<D>,
+pub(crate) struct Opened {
+    pub(crate) writer: Writer,
     pub(crate) state: State,
     /// Bytes of the segments that were read.
     pub(crate) replayed_bytes: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Opened<D: Disk> {
 }
 
 /// Opens the log, with the help of its index file if `reads_index` is set.
-pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Opened<D>, Fault> {
+pub(crate) fn open(layout: Layout, reads_index: bool) -> Result<Opened, Fault> {
     let (mut names, mut obsolete) = list(&layout)?;
     let (base, unfinished) = find_end(&layout, &mut names)?;
     obsolete.extend(names.extract_if(.., |name| name.last < base));
@@ -57,7 +57,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
     unfinished.iter().rev().try_for_each(|name| remove(&layout, &name.file()))?;
     let path = log.active.path.clone();
     let torn_bytes = log.active.file.len().map_err(|error| Fault::disk(&path, error))?.saturating_sub(tail.offset);
-    let segment = SegmentWriter::resume(&layout.disk, &path, &tail).map_err(|error| Fault::disk(&path, error))?;
+    let segment = SegmentWriter::resume(&*layout.disk, &path, &tail).map_err(|error| Fault::disk(&path, error))?;
     log.active.file = segment.file();
     // After a process crash, the replacements of obsolete segments may exist only in the page cache. Their content is
     // durable by now. Make their names durable before removing the old files.
@@ -73,7 +73,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
 }
 
 /// Removes the index file. Returns whether there was one.
-fn discard_index<D: Disk>(layout: &Layout<D>) -> Result<bool, Fault> {
+fn discard_index(layout: &Layout) -> Result<bool, Fault> {
     let path = layout.path(INDEX);
     match layout.disk.remove(&path) {
         Ok(()) => Ok(true),
@@ -83,7 +83,7 @@ fn discard_index<D: Disk>(layout: &Layout<D>) -> Result<bool, Fault> {
 }
 
 /// Returns the current segments in order, and the replaced ones. Removes temporary files.
-fn list<D: Disk>(layout: &Layout<D>) -> Result<(Vec<Name>, Vec<Name>), Fault> {
+fn list(layout: &Layout) -> Result<(Vec<Name>, Vec<Name>), Fault> {
     let Layout { disk, dir, .. } = layout;
     let mut names = Vec::new();
     for file in disk.list(dir).map_err(|error| Fault::disk(dir, error))? {
@@ -101,10 +101,10 @@ fn list<D: Disk>(layout: &Layout<D>) -> Result<(Vec<Name>, Vec<Name>), Fault> {
 
 /// Finds the last segment that begins with a checkpoint, and takes those after it from `names`. Returns the first valid
 /// segment, and those names.
-fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<(u64, Vec<Name>), Fault> {
+fn find_end(layout: &Layout, names: &mut Vec<Name>) -> Result<(u64, Vec<Name>), Fault> {
     for (at, name) in names.iter().enumerate().rev() {
         let path = name.path(&layout.dir);
-        let first = SegmentReader::open(&layout.disk, &path, SegmentPosition::Last)?.next()?;
+        let first = SegmentReader::open(&*layout.disk, &path, SegmentPosition::Last)?.next()?;
         if let Some(frame) = first.filter(|frame| frame.kind == FRAME_CHECKPOINT) {
             prelude_in(&path, &frame)?;
             return Ok((base_in(&path, &frame)?, names.split_off(at + 1)));

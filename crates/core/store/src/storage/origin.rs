@@ -11,7 +11,7 @@ use crate::revlog::log::Log;
 use crate::state::State;
 
 /// The lineage at the position of `state`, whose own was stored or sent with an earlier state.
-pub(super) fn lineage_of<F: DiskFile>(state: &State, log: &Log<F>) -> Result<Lineage, Fault> {
+pub(super) fn lineage_of(state: &State, log: &Log) -> Result<Lineage, Fault> {
     let lineage = state.lineage.at(state.applied, state.term, state.revision);
     if !lineage.lacks_data_hash() {
         return Ok(lineage);

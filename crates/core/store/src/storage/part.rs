@@ -38,24 +38,24 @@ pub(super) struct Origin {
 
 /// The writer of such a segment.
 #[derive(Debug)]
-pub(super) struct Part<D: Disk> {
-    segment: SegmentWriter<D::File>,
+pub(super) struct Part {
+    segment: SegmentWriter,
     /// The part is the active segment. The sealed ones are the earlier parts of a snapshot.
-    log: Log<D::File>,
+    log: Log,
     origin: Option<Origin>,
     body: BytesMut,
 }
 
-impl<D: Disk> Part<D> {
+impl Part {
     /// Begins a segment at `path`, which must not exist.
     pub(super) fn create(
-        disk: &D,
+        disk: &dyn Disk,
         path: String,
         sequence: u64,
         chain_seed: u32,
         id: u32,
         origin: Option<Origin>,
-    ) -> Result<Part<D>, Fault> {
+    ) -> Result<Part, Fault> {
         let header = SegmentHeader { kind: LogKind::REVISIONS, sequence, chain_seed };
         let segment = SegmentWriter::create(disk, &path, header).map_err(|error| Fault::disk(&path, error))?;
         let log = Log::new(Segment::new(id, &path, segment.file(), header, segment.len()));
@@ -71,7 +71,7 @@ impl<D: Disk> Part<D> {
     }
 
     /// Closes this part, and continues in a new one at `path`.
-    pub(super) fn continue_in(&mut self, disk: &D, path: String, sequence: u64, id: u32) -> Result<(), Fault> {
+    pub(super) fn continue_in(&mut self, disk: &dyn Disk, path: String, sequence: u64, id: u32) -> Result<(), Fault> {
         self.close()?;
         let next = Part::create(disk, path, sequence, self.segment.chain(), id, None)?;
         self.segment = next.segment;
@@ -150,7 +150,7 @@ impl<D: Disk> Part<D> {
     }
 
     /// The closed part as the active segment of a log. The caller renames the file if needed.
-    pub(super) fn into_log(self) -> Log<D::File> {
+    pub(super) fn into_log(self) -> Log {
         assert_eq!(self.log.active.written, self.segment.len(), "the part is closed");
         self.log
     }

@@ -23,8 +23,8 @@ use crate::revlog::segment::Segment;
 use crate::state::State;
 
 /// The result of a replay.
-pub(super) struct Replayed<F> {
-    pub(super) log: Log<F>,
+pub(super) struct Replayed {
+    pub(super) log: Log,
     pub(super) state: State,
     /// The end of the last complete batch.
     pub(super) tail: Tail,
@@ -37,7 +37,7 @@ pub(super) struct Replayed<F> {
 }
 
 /// Replays the segments with these names, of which there is at least one.
-pub(super) fn replay<D: Disk>(layout: &Layout<D>, names: &[Name], loaded: Loaded) -> Result<Replayed<D::File>, Fault> {
+pub(super) fn replay(layout: &Layout, names: &[Name], loaded: Loaded) -> Result<Replayed, Fault> {
     let Loaded { revision, mut segments, keys, leased, mut next_id } = loaded;
     let mut replay = Replay {
         state: State { keys, ..State::new() },
@@ -47,7 +47,7 @@ pub(super) fn replay<D: Disk>(layout: &Layout<D>, names: &[Name], loaded: Loaded
         chain: None,
         is_complete: names[0].first == 1 && segments.is_empty(),
     };
-    let (mut earlier, mut tail): (Option<Log<D::File>>, _) = (None, None);
+    let (mut earlier, mut tail): (Option<Log>, _) = (None, None);
     let (mut indexed, mut replayed_bytes) = (BTreeSet::new(), 0);
     for (at, name) in names.iter().enumerate() {
         let path = name.path(&layout.dir);
@@ -58,7 +58,7 @@ pub(super) fn replay<D: Disk>(layout: &Layout<D>, names: &[Name], loaded: Loaded
         }
         replay.is_last = at + 1 == names.len();
         let position = if replay.is_last { SegmentPosition::Last } else { SegmentPosition::Sealed };
-        let reader = SegmentReader::open(&layout.disk, &path, position)?;
+        let reader = SegmentReader::open(&*layout.disk, &path, position)?;
         let chain_seed = earlier.as_ref().map_or(reader.header().chain_seed, |log| log.active.summary.chain);
         let header = SegmentHeader { kind: LogKind::REVISIONS, sequence: name.last, chain_seed };
         reader.expect_header(header)?;
@@ -116,7 +116,7 @@ struct Replay {
 
 impl Replay {
     /// Replays the active segment of `log`. Returns the end of its last complete batch.
-    fn segment<F: DiskFile>(&mut self, mut reader: SegmentReader<F>, log: &mut Log<F>) -> Result<Tail, Fault> {
+    fn segment(&mut self, mut reader: SegmentReader, log: &mut Log) -> Result<Tail, Fault> {
         let (mut tail, mut batch, mut found) = (reader.tail(), Vec::new(), Rewritten::default());
         while let Some(frame) = reader.next()? {
             let is_unfinished = frame.kind == FRAME_UNFINISHED;
@@ -140,7 +140,7 @@ impl Replay {
         Ok(tail)
     }
 
-    fn frame<F: DiskFile>(&mut self, frame: &Frame, log: &mut Log<F>, found: &mut Rewritten) -> Result<(), Fault> {
+    fn frame(&mut self, frame: &Frame, log: &mut Log, found: &mut Rewritten) -> Result<(), Fault> {
         let path = log.active.path.clone();
         let corrupt = |at: u64, what: String| Fault::corrupt(&path, at, what);
         if ![FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED].contains(&frame.kind) {
@@ -230,7 +230,7 @@ impl Replay {
     }
 
     /// Returns the final state, after attaching keys to their leases and removing compacted keys, and the dead bytes.
-    fn finish<F: DiskFile>(mut self, log: &Log<F>, indexed: &BTreeSet<u32>) -> (State, BTreeMap<u32, u64>) {
+    fn finish(mut self, log: &Log, indexed: &BTreeSet<u32>) -> (State, BTreeMap<u32, u64>) {
         let compacted = self.state.compacted;
         // All records up to the compacted revision are dead, except for the newest of each key.
         let (_, last) = log.segment_of(Revision { main: compacted, sub: u32::MAX });

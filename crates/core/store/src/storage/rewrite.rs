@@ -38,15 +38,15 @@ pub(crate) struct Backoff {
 
 /// A rewrite in progress.
 #[derive(Debug)]
-pub(crate) struct Sweep<D: Disk> {
+pub(crate) struct Sweep {
     /// The run: positions of its first and last segment in the log.
     pub(super) first: usize,
     pub(super) last: usize,
     pub(super) name: Name,
     /// The names of the segments being replaced.
     pub(super) replaced: Vec<Name>,
-    pub(super) part: Part<D>,
-    pub(super) walk: Walk<D::File>,
+    pub(super) part: Part,
+    pub(super) walk: Walk,
     pub(super) filter: CompactionFilter,
     /// The revision that all older segments are cleaned to. Deletions up to it may be dropped.
     pub(super) droppable: i64,
@@ -62,21 +62,16 @@ pub(crate) struct Sweep<D: Disk> {
 }
 
 /// A rewrite that the writer can abort while another thread runs its steps.
-pub(crate) struct SharedSweep<D: Disk>(Arc<Mutex<Option<Box<Sweep<D>>>>>);
+#[derive(Clone)]
+pub(crate) struct SharedSweep(Arc<Mutex<Option<Box<Sweep>>>>);
 
-impl<D: Disk> Clone for SharedSweep<D> {
-    fn clone(&self) -> SharedSweep<D> {
-        SharedSweep(self.0.clone())
-    }
-}
-
-impl<D: Disk> SharedSweep<D> {
-    pub(crate) fn new(sweep: Box<Sweep<D>>) -> SharedSweep<D> {
+impl SharedSweep {
+    pub(crate) fn new(sweep: Box<Sweep>) -> SharedSweep {
         SharedSweep(Arc::new(Mutex::new(Some(sweep))))
     }
 
     /// Processes about `budget_bytes` more, unless the rewrite was aborted. Returns the unused ones.
-    pub(crate) fn step(&self, context: &ReadContext<'_, D::File>, budget_bytes: u64) -> Result<u64, Fault> {
+    pub(crate) fn step(&self, context: &ReadContext<'_>, budget_bytes: u64) -> Result<u64, Fault> {
         self.lock().as_mut().map_or(Ok(0), |sweep| sweep.step(context, budget_bytes))
     }
 
@@ -86,22 +81,22 @@ impl<D: Disk> SharedSweep<D> {
     }
 
     /// Takes the rewrite, after its running step.
-    pub(crate) fn take(&self) -> Option<Box<Sweep<D>>> {
+    pub(crate) fn take(&self) -> Option<Box<Sweep>> {
         self.lock().take()
     }
 
     /// Takes the rewrite if its file is complete.
-    pub(crate) fn take_if_copied(&self) -> Option<Box<Sweep<D>>> {
+    pub(crate) fn take_if_copied(&self) -> Option<Box<Sweep>> {
         self.lock().take_if(|sweep| sweep.is_copied)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Box<Sweep<D>>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Box<Sweep>>> {
         self.0.lock()
     }
 }
 
-impl<D: Disk> Sweep<D> {
-    fn step(&mut self, context: &ReadContext<'_, D::File>, mut left: u64) -> Result<u64, Fault> {
+impl Sweep {
+    fn step(&mut self, context: &ReadContext<'_>, mut left: u64) -> Result<u64, Fault> {
         while !self.is_copied && left > 0 {
             let Some(found) = self.walk.next().filter(|found| found.segment <= self.last) else {
                 // Dropped records still contribute to the hash chain.
@@ -130,7 +125,7 @@ impl<D: Disk> Sweep<D> {
     }
 
     /// Aborts the rewrite and removes its file, best effort. `log_bytes` is the current size of the log.
-    pub(crate) fn abort(self, layout: &Layout<D>, log_bytes: u64) -> Backoff {
+    pub(crate) fn abort(self, layout: &Layout, log_bytes: u64) -> Backoff {
         let (path, is_dead) = (self.part.path().to_owned(), self.is_dead);
         // Close the file first, because an open file keeps its space.
         drop(self);
@@ -139,7 +134,7 @@ impl<D: Disk> Sweep<D> {
 }
 
 /// Removes the temporary file at `path`. Returns the conditions for a retry.
-pub(super) fn abort<D: Disk>(layout: &Layout<D>, log_bytes: u64, path: &str, was_dead: bool) -> Backoff {
+pub(super) fn abort(layout: &Layout, log_bytes: u64, path: &str, was_dead: bool) -> Backoff {
     let free_before = layout.free_bytes();
     // A leftover file is removed by the next rewrite, or when the log is opened. The space is free once the removal is
     // durable.

@@ -11,15 +11,15 @@ use crate::revlog::segment::Segment;
 
 /// The check of one segment, from [`View::scrub`](crate::View::scrub). Any thread can run it.
 #[derive(Debug)]
-pub struct Scrub<D: Disk> {
-    segment: Arc<Segment<D::File>>,
-    reader: Option<SegmentReader<D::File>>,
+pub struct Scrub {
+    segment: Arc<Segment>,
+    reader: Option<SegmentReader>,
 }
 
-impl<D: Disk> Scrub<D> {
+impl Scrub {
     /// See [`View::scrub`](crate::View::scrub).
-    pub(crate) fn after(log: &Log<D::File>, last: Option<&Scrub<D>>) -> Option<Scrub<D>> {
-        let sequence = |segment: &Segment<D::File>| name_of(&segment.path).map(|name| name.last);
+    pub(crate) fn after(log: &Log, last: Option<&Scrub>) -> Option<Scrub> {
+        let sequence = |segment: &Segment| name_of(&segment.path).map(|name| name.last);
         let checked = last.and_then(|last| sequence(&last.segment));
         let segment = log.sealed.iter().find(|segment| sequence(segment) > checked)?;
         Some(Scrub { segment: segment.clone(), reader: None })
@@ -30,7 +30,7 @@ impl<D: Disk> Scrub<D> {
     /// # Errors
     /// If the segment cannot be read or is damaged. The index file on `disk` is then removed, so that the next start
     /// reads the segment too.
-    pub fn step(&mut self, disk: &D, budget_bytes: u64) -> Result<Option<u64>, Fault> {
+    pub fn step(&mut self, disk: &dyn Disk, budget_bytes: u64) -> Result<Option<u64>, Fault> {
         self.verify(budget_bytes).inspect_err(|_| remove_index_of(disk, &self.segment.path))
     }
 
@@ -57,7 +57,7 @@ impl<D: Disk> Scrub<D> {
 
 /// Removes the index file if `damaged` is the path of a segment. The next start then reads all segments, and refuses
 /// the directory if the damage is still there.
-pub fn remove_index_of(disk: &impl Disk, damaged: &str) {
+pub fn remove_index_of(disk: &dyn Disk, damaged: &str) {
     if name_of(damaged).is_some() {
         // The damage is the fault to report. A scrub finds it again if this fails.
         let _ = disk.remove(format!("{}/{INDEX}", disk::parent(damaged)).trim_start_matches('/'));

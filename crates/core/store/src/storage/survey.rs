@@ -62,7 +62,7 @@ impl Survey {
     ///
     /// # Errors
     /// If a disk operation fails. [`Fault::Corrupt`] means that a file belongs to another log, program or version.
-    pub fn of<D: Disk>(disk: &D, dir: &str) -> Result<Survey, Fault> {
+    pub fn of(disk: &dyn Disk, dir: &str) -> Result<Survey, Fault> {
         let files = match disk.list(dir) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
             listed => listed.map_err(|error| Fault::disk(dir, error))?,
@@ -107,7 +107,7 @@ struct Walk {
 }
 
 impl Walk {
-    fn segment<D: Disk>(&mut self, disk: &D, dir: &str, name: Name, position: SegmentPosition) -> Result<(), Fault> {
+    fn segment(&mut self, disk: &dyn Disk, dir: &str, name: Name, position: SegmentPosition) -> Result<(), Fault> {
         let (path, next) = (name.path(dir), name.last.saturating_add(1));
         let mut scanner = match SegmentScanner::open(disk, &path, position) {
             Err(SegmentError::Io { source, .. }) if disk::is_unreadable(&source) => {

@@ -79,23 +79,23 @@ pub struct BlockedSweep {
 }
 
 /// The result of trying to start a rewrite.
-pub(crate) enum SweepStart<D: Disk> {
+pub(crate) enum SweepStart {
     /// The rewrite has started.
-    Sweep(Box<Sweep<D>>),
+    Sweep(Box<Sweep>),
     /// No run qualifies, or the backoff has not ended.
     Nothing,
     /// The disk has no space for the new file.
     NoSpace(Backoff),
 }
 
-impl<D: Disk> Sweep<D> {
+impl Sweep {
     /// Whether a rewrite can start.
-    pub(crate) fn is_due(writer: &Writer<D>) -> bool {
+    pub(crate) fn is_due(writer: &Writer) -> bool {
         next_run(writer).is_some()
     }
 
     /// Starts rewriting the first eligible run that fits on the disk, if any.
-    pub(crate) fn begin(writer: &mut Writer<D>, state: &State) -> Result<SweepStart<D>, Fault> {
+    pub(crate) fn begin(writer: &mut Writer, state: &State) -> Result<SweepStart, Fault> {
         let Some(Run { first, last, is_dead, .. }) = next_run(writer) else { return Ok(SweepStart::Nothing) };
         let sealed = &writer.log.sealed;
         let replaced = writer.names[first..=last].to_vec();
@@ -108,7 +108,7 @@ impl<D: Disk> Sweep<D> {
         let seed = sealed[first].chain_seed;
         // An aborted rewrite may have left its file.
         writer.layout.disk.remove_if_exists(&path).map_err(|error| Fault::disk(&path, error))?;
-        let part = match Part::create(&writer.layout.disk, path.clone(), name.last, seed, id, Some(origin)) {
+        let part = match Part::create(&*writer.layout.disk, path.clone(), name.last, seed, id, Some(origin)) {
             Err(fault) if fault.is_full() => {
                 return Ok(SweepStart::NoSpace(abort(&writer.layout, writer.size_bytes(), &path, is_dead)));
             }
@@ -140,7 +140,7 @@ impl<D: Disk> Sweep<D> {
 
     /// Replaces the old segments with the new one and returns the number of bytes freed. If the disk is full, it leaves
     /// the log unchanged and returns the backoff.
-    pub(crate) fn finish(self, writer: &mut Writer<D>) -> Result<Result<u64, Backoff>, Fault> {
+    pub(crate) fn finish(self, writer: &mut Writer) -> Result<Result<u64, Backoff>, Fault> {
         assert!(self.is_copied, "the whole run has been copied");
         let Sweep { first, last, name, replaced, part, compacted_by, is_dead, .. } = self;
         let (disk, dir) = (writer.layout.disk.clone(), writer.layout.dir.clone());
@@ -173,18 +173,13 @@ impl<D: Disk> Sweep<D> {
 }
 
 /// Whether the running rewrite has too little free space to continue.
-pub(crate) fn lacks_space<D: Disk>(writer: &Writer<D>) -> bool {
+pub(crate) fn lacks_space(writer: &Writer) -> bool {
     let Some(sweep) = &writer.background.sweep else { return false };
     writer.layout.free_bytes().is_some_and(|free| free <= reserve_bytes(writer, sweep.is_dead()))
 }
 
 /// Renames a rewritten segment, which is durable.
-fn complete<D: Disk>(
-    part: Part<D>,
-    writer: &mut Writer<D>,
-    compacted_by: Index,
-    path: &str,
-) -> Result<Segment<D::File>, Fault> {
+fn complete(part: Part, writer: &mut Writer, compacted_by: Index, path: &str) -> Result<Segment, Fault> {
     let temporary = part.path().to_owned();
     let segment = part.into_log().active;
     // The compaction, and with it the superseding changes, must be durable before the dead records are removed.
@@ -198,7 +193,7 @@ fn complete<D: Disk>(
 }
 
 /// The dead data that cannot be reclaimed for lack of free space, if any.
-pub(crate) fn blocked<D: Disk>(writer: &Writer<D>) -> Option<BlockedSweep> {
+pub(crate) fn blocked(writer: &Writer) -> Option<BlockedSweep> {
     choose(writer, None)?;
     if next_run(writer).is_some() {
         return None;
@@ -212,7 +207,7 @@ pub(crate) fn blocked<D: Disk>(writer: &Writer<D>) -> Option<BlockedSweep> {
     })
 }
 
-fn live_bytes<D: Disk>(writer: &Writer<D>, at: usize) -> u64 {
+fn live_bytes(writer: &Writer, at: usize) -> u64 {
     writer.ledger.live_bytes(&writer.log.sealed[at])
 }
 
@@ -222,18 +217,18 @@ fn needs_bytes(live: u64) -> u64 {
 }
 
 /// Whether a sealed segment is worth rewriting by itself.
-fn is_dirty<D: Disk>(writer: &Writer<D>, at: usize) -> bool {
+fn is_dirty(writer: &Writer, at: usize) -> bool {
     is_worth_rewriting(writer, &writer.log.sealed[at])
 }
 
-fn is_worth_rewriting<D: Disk>(writer: &Writer<D>, segment: &Segment<D::File>) -> bool {
+fn is_worth_rewriting(writer: &Writer, segment: &Segment) -> bool {
     let (live, len) = (writer.ledger.live_bytes(segment), segment.summary.len);
     let is_fragmented = needs_bytes(live) * DEAD_SHARE_DEFRAGMENTING < len * (DEAD_SHARE_DEFRAGMENTING - 1);
     len > SWEPT_BYTES_MIN && (live * LIVE_SHARE < len || (writer.background.is_defragmenting && is_fragmented))
 }
 
 /// Seals the active segment if it is worth rewriting. Only sealed segments are rewritten.
-pub(crate) fn seal_if_dirty<D: Disk>(writer: &mut Writer<D>, state: &State) -> Result<(), Fault> {
+pub(crate) fn seal_if_dirty(writer: &mut Writer, state: &State) -> Result<(), Fault> {
     let active = &writer.log.active;
     if active.summary.len > SEALED_BYTES_MIN && is_worth_rewriting(writer, active) {
         writer.seal(state)
@@ -243,19 +238,19 @@ pub(crate) fn seal_if_dirty<D: Disk>(writer: &mut Writer<D>, state: &State) -> R
 }
 
 /// Whether a segment counts as dead: rewriting it frees much more space than it needs.
-fn is_dead<D: Disk>(writer: &Writer<D>, at: usize) -> bool {
+fn is_dead(writer: &Writer, at: usize) -> bool {
     let (live, len) = (live_bytes(writer, at), writer.log.sealed[at].summary.len);
     live * DEAD_SHARE <= len && needs_bytes(live) * 2 <= len
 }
 
 /// The free space that a rewrite must leave. A rewrite of dead segments needs no reserve, because it frees space
 /// quickly.
-fn reserve_bytes<D: Disk>(writer: &Writer<D>, is_dead: bool) -> u64 {
+fn reserve_bytes(writer: &Writer, is_dead: bool) -> u64 {
     if is_dead { 0 } else { writer.layout.sweep_reserve_bytes }
 }
 
 /// The first run that is worth rewriting and fits on the disk, unless a backoff is in effect.
-fn next_run<D: Disk>(writer: &Writer<D>) -> Option<Run> {
+fn next_run(writer: &Writer) -> Option<Run> {
     // This is called often and there is usually no run, so check that before querying the free space.
     choose(writer, None)?;
     let free = writer.layout.free_bytes();
@@ -269,7 +264,7 @@ fn next_run<D: Disk>(writer: &Writer<D>) -> Option<Run> {
 
 /// The first run of sealed segments that is worth rewriting and whose live records fit in `free` bytes. Runs of dead
 /// segments take priority.
-fn choose<D: Disk>(writer: &Writer<D>, free: Option<u64>) -> Option<Run> {
+fn choose(writer: &Writer, free: Option<u64>) -> Option<Run> {
     choose_of(writer, free, Candidates::Dead).or_else(|| choose_of(writer, free, Candidates::All))
 }
 
@@ -280,7 +275,7 @@ enum Candidates {
     All,
 }
 
-fn choose_of<D: Disk>(writer: &Writer<D>, free: Option<u64>, candidates: Candidates) -> Option<Run> {
+fn choose_of(writer: &Writer, free: Option<u64>, candidates: Candidates) -> Option<Run> {
     let only_dead = candidates == Candidates::Dead;
     let sealed = &writer.log.sealed;
     let full = writer.layout.segment_bytes;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use disk::segment::FRAME_HEADER_BYTES;
-use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
+use disk::{Disk, DiskFile, LogKind, SegmentHeader, SegmentWriter};
 
 use super::background::Background;
 use super::checkpoint::encode_state;
@@ -46,15 +46,15 @@ const LEASE_BYTES: usize = 24;
 
 /// The write side of the log. It has a single owner.
 #[derive(Debug)]
-pub(crate) struct Writer<D: Disk> {
-    pub(crate) layout: Layout<D>,
-    pub(super) segment: SegmentWriter<D::File>,
+pub(crate) struct Writer {
+    pub(crate) layout: Layout,
+    pub(super) segment: SegmentWriter,
     /// Names of the sealed segments, parallel to `log.sealed`, and of the active one.
     pub(super) names: Vec<Name>,
     pub(super) active: Name,
     /// The first valid segment.
     pub(super) base: u64,
-    pub(super) log: Log<D::File>,
+    pub(super) log: Log,
     /// The id of the next segment.
     pub(super) next_id: u32,
     /// The ids of the segments that the newest index file covers.
@@ -68,7 +68,7 @@ pub(crate) struct Writer<D: Disk> {
     /// The last entry that is durable.
     pub(super) durable: Index,
     pub(crate) on_full: FullDiskPolicy,
-    pub(crate) background: Background<D>,
+    pub(crate) background: Background,
 }
 
 /// What to do when the disk is full: by default nothing, and the write fails.
@@ -90,9 +90,9 @@ impl std::fmt::Debug for FullDiskPolicy {
     }
 }
 
-impl<D: Disk> Writer<D> {
+impl Writer {
     /// Creates a log, which is durable when this returns.
-    pub(crate) fn create(layout: Layout<D>, state: &State) -> Result<Writer<D>, Fault> {
+    pub(crate) fn create(layout: Layout, state: &State) -> Result<Writer, Fault> {
         layout.disk.create_dir(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
         clear(&layout)?;
         Writer::after(layout, 1, 0, None, state)
@@ -101,12 +101,12 @@ impl<D: Disk> Writer<D> {
     /// Starts a new segment with a checkpoint, after the closed segments with these names, if any. It is durable when
     /// this returns.
     pub(super) fn after(
-        layout: Layout<D>,
+        layout: Layout,
         base: u64,
         id: u32,
-        earlier: Option<(Vec<Name>, Log<D::File>)>,
+        earlier: Option<(Vec<Name>, Log)>,
         state: &State,
-    ) -> Result<Writer<D>, Fault> {
+    ) -> Result<Writer, Fault> {
         let (mut names, earlier) = earlier.map_or((Vec::new(), None), |(names, log)| (names, Some(log)));
         let name = Name::of(names.last().map_or(base, |last| last.last + 1));
         let chain_seed = earlier.as_ref().map_or(0, |log| log.active.summary.chain);
@@ -117,13 +117,13 @@ impl<D: Disk> Writer<D> {
 
     /// A writer for a durable log whose segments have these names. It has no dead records and no index file.
     pub(super) fn new(
-        layout: Layout<D>,
-        segment: SegmentWriter<D::File>,
+        layout: Layout,
+        segment: SegmentWriter,
         mut names: Vec<Name>,
         base: u64,
-        log: Log<D::File>,
+        log: Log,
         state: &State,
-    ) -> Writer<D> {
+    ) -> Writer {
         Writer {
             layout,
             segment,
@@ -152,7 +152,7 @@ impl<D: Disk> Writer<D> {
     }
 
     /// The current read side of the log.
-    pub(crate) fn log(&self) -> &Log<D::File> {
+    pub(crate) fn log(&self) -> &Log {
         &self.log
     }
 
@@ -316,13 +316,13 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Flushes, to prepare a sync on another thread. Returns the file to sync, the last entry in it, and its length.
-    pub(crate) fn begin_sync(&mut self) -> Result<(Arc<D::File>, Index, u64), Fault> {
+    pub(crate) fn begin_sync(&mut self) -> Result<(Arc<dyn DiskFile>, Index, u64), Fault> {
         self.flush()?;
         Ok((self.segment.file(), self.written, self.segment.written()))
     }
 
     /// Records that a sync on another thread has made `len` bytes of `file`, and the entries up to `index`, durable.
-    pub(crate) fn record_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
+    pub(crate) fn record_synced(&mut self, file: &Arc<dyn DiskFile>, index: Index, len: u64) {
         assert!(index <= self.written, "durable, but not written");
         if Arc::ptr_eq(file, &self.segment.file()) {
             self.segment.record_synced(len);
@@ -374,21 +374,21 @@ pub(super) fn prelude_of(state: &State) -> Prelude {
 }
 
 /// The write side and the read side of a new segment.
-type NewSegment<F> = (SegmentWriter<F>, Segment<F>);
+type NewSegment = (SegmentWriter, Segment);
 
 /// Creates a segment that begins with a checkpoint. It is durable when this returns.
-fn begin_segment<D: Disk>(
-    layout: &Layout<D>,
+fn begin_segment(
+    layout: &Layout,
     name: Name,
     id: u32,
     chain_seed: u32,
     state: &State,
     base: u64,
-) -> Result<NewSegment<D::File>, Fault> {
+) -> Result<NewSegment, Fault> {
     let path = name.path(&layout.dir);
     let disk_fault = |error| Fault::disk(&path, error);
     let header = SegmentHeader { kind: LogKind::REVISIONS, sequence: name.last, chain_seed };
-    let mut segment = SegmentWriter::create(&layout.disk, &path, header).map_err(disk_fault)?;
+    let mut segment = SegmentWriter::create(&*layout.disk, &path, header).map_err(disk_fault)?;
     let mut body = BytesMut::new();
     body.resize(PRELUDE_BYTES, 0);
     encode_state(&mut body, state, base);

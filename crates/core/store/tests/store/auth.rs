@@ -108,7 +108,7 @@ fn checking_the_keys_of_a_large_lease_is_not_cheap() {
 
 #[test]
 fn alarms_precede_permissions_and_permissions_precede_the_quota() {
-    let mut store = Store::create(disk(), "store", store::Settings { quota_bytes: Some(1), ..settings() }).unwrap();
+    let mut store = Store::create(&disk(), "store", store::Settings { quota_bytes: Some(1), ..settings() }).unwrap();
     apply_all(&mut store, setup());
     assert_eq!(apply(&mut store, put("k", "v")), Err(UserEmpty));
     for (kind, refusal) in [(pb::AlarmType::Nospace, NoSpace), (pb::AlarmType::Corrupt, Corrupt)] {
@@ -169,7 +169,7 @@ fn replies_are_encoded_as_responses() {
 fn names_are_limited() {
     let (mut store, _) = protected(vec![add_user(&"n".repeat(NAME_BYTES_MAX))]);
     assert_eq!(apply(&mut store, add_user(&"n".repeat(NAME_BYTES_MAX + 1))), Err(RequestTooLarge));
-    store::snapshot::check(&image_of(&store.view())[..], &[]).unwrap();
+    store::snapshot::check(&image_of(&store.view()), &[]).unwrap();
 }
 
 /// etcd before 3.7 logs this request for any client.

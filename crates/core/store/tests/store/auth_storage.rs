@@ -9,7 +9,7 @@ use proto::etcdserverpb::InternalRaftRequest as Request;
 use store::auth::Operation;
 use store::{Index, Refusal, RestoredCluster, Store, Term};
 
-fn content(store: &Store<SimDisk>) -> (bool, u64, Vec<User>, Vec<Role>) {
+fn content(store: &Store) -> (bool, u64, Vec<User>, Vec<Role>) {
     let view = store.view();
     let auth = view.auth();
     (auth.is_enabled(), auth.revision(), auth.users().cloned().collect(), auth.roles().cloned().collect())
@@ -34,7 +34,7 @@ fn random_request(rng: &mut Rng, revision: i64) -> Request {
 #[test]
 fn users_and_roles_survive_crashes_checkpoints_and_sweeps() {
     let (mut disk, mut rng) = (SimDisk::new(3, SimFaults::default()), Rng::with_seed(3));
-    let mut store = Store::create(disk.clone(), "store", short_frames()).unwrap();
+    let mut store = Store::create(&disk, "store", short_frames()).unwrap();
     apply_all(&mut store, setup());
     let first = store.sync().unwrap();
     let mut states = vec![(content(&store), store.view().link())];
@@ -53,7 +53,7 @@ fn users_and_roles_survive_crashes_checkpoints_and_sweeps() {
         let durable = store.durable();
         drop(store);
         disk = disk.restart();
-        store = Store::open(disk.clone(), "store", short_frames()).unwrap();
+        store = Store::open(&disk, "store", short_frames()).unwrap();
         assert!(store.applied().0 >= durable);
         states.truncate((store.applied().0 - first) as usize + 1);
         assert_eq!(states.last(), Some(&(content(&store), store.view().link())));
@@ -68,21 +68,21 @@ fn installing_importing_and_restoring_keep_permissions() {
     let (image, data) = (image_of(&view), view.image().unwrap().snapshot_data().unwrap());
     for way in ["install", "import", "restore"] {
         let disk = disk();
-        let mut store = Store::create(disk.clone(), "store", settings()).unwrap();
+        let mut store = Store::create(&disk, "store", settings()).unwrap();
         apply(&mut store, add_user("replaced")).unwrap();
         match way {
-            "install" => store.install_with(&image[..], view.applied(), view.term(), view.conf_state(), &data),
-            "import" => store.import(&image[..], view.roster().clone(), view.term()),
-            _ => store.restore(&image[..], &RestoredCluster { index: Index(1), term: Term(1), ..Default::default() }),
+            "install" => store.install_with(&image, view.applied(), view.term(), view.conf_state(), &data),
+            "import" => store.import(&image, view.roster().clone(), view.term()),
+            _ => store.restore(&image, &RestoredCluster { index: Index(1), term: Term(1), ..Default::default() }),
         }
         .unwrap();
-        let check = |store: Store<SimDisk>| {
+        let check = |store: Store| {
             assert_eq!((content(&store), store.view().link()), (content(&source), view.link()), "{way}");
             let may = |key| store.view().may(&ann, Operation::Read { key, range_end: b"" });
             assert_eq!((may(b"a"), may(b"b")), (Ok(()), Err(Refusal::PermissionDenied)), "{way}");
         };
         check(store);
-        check(Store::open(disk, "store", settings()).unwrap());
+        check(Store::open(&disk, "store", settings()).unwrap());
     }
 }
 
@@ -112,7 +112,7 @@ fn every_difference_changes_the_hashes() {
 #[test]
 fn requests_that_change_nothing_leave_no_trace() {
     let after = |requests| {
-        let mut store = Store::create(disk(), "store", settings()).unwrap();
+        let mut store = Store::create(&disk(), "store", settings()).unwrap();
         apply_all(&mut store, requests);
         (store.view().link(), store.view().size_bytes())
     };
@@ -138,7 +138,7 @@ fn old_versions_of_a_large_role_or_user_are_reclaimed() {
     let roles = (0..200).flat_map(|number| [add_role(&long(number)), grant_role("ann", &long(number))]).collect();
     for requests in [permissions, roles] {
         let disk = disk();
-        let mut store = Store::create(disk.clone(), "store", store::Settings::default()).unwrap();
+        let mut store = Store::create(&disk, "store", store::Settings::default()).unwrap();
         apply_all(&mut store, setup());
         // Together the versions have 20 MB.
         for request in requests {
@@ -147,10 +147,10 @@ fn old_versions_of_a_large_role_or_user_are_reclaimed() {
             assert!(store.view().size_bytes() < 6 << 20, "{} bytes", store.view().size_bytes());
         }
         store.sync().unwrap();
-        let state = |store: &Store<SimDisk>| (content(store), store.view().link(), store.view().hash_kv(0).unwrap());
+        let state = |store: &Store| (content(store), store.view().link(), store.view().hash_kv(0).unwrap());
         let before = state(&store);
         drop(store);
-        assert_eq!(state(&Store::open(disk.restart(), "store", store::Settings::default()).unwrap()), before);
+        assert_eq!(state(&Store::open(&disk.restart(), "store", store::Settings::default()).unwrap()), before);
     }
 }
 

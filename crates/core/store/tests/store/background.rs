@@ -18,7 +18,7 @@ fn bytes_read_by(disk: &SimDisk, work: impl FnOnce()) -> u64 {
 }
 
 /// Compacts to the current revision, and checks that its hash is that of reading every row.
-fn compact_all(store: &mut Store<SimDisk>, disk: &SimDisk) -> u64 {
+fn compact_all(store: &mut Store, disk: &SimDisk) -> u64 {
     let (revision, expected) = (store.view().revision(), store.view().hash_kv(0).unwrap());
     apply(store, compact(revision)).unwrap();
     let bytes = bytes_read_by(disk, || sweep_all(store));
@@ -26,7 +26,7 @@ fn compact_all(store: &mut Store<SimDisk>, disk: &SimDisk) -> u64 {
     bytes
 }
 
-fn put_all(store: &mut Store<SimDisk>, numbers: impl Iterator<Item = usize>) {
+fn put_all(store: &mut Store, numbers: impl Iterator<Item = usize>) {
     for number in numbers {
         apply(store, put(&format!("k{number:04}"), &"v".repeat(500))).unwrap();
     }
@@ -35,7 +35,7 @@ fn put_all(store: &mut Store<SimDisk>, numbers: impl Iterator<Item = usize>) {
 #[test]
 fn a_compaction_reads_only_what_has_changed_since_the_last_one() {
     let disk = disk();
-    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings()).unwrap();
     put_all(&mut store, 0..2_000);
     assert!(compact_all(&mut store, &disk) > 1_000_000);
     for first in 0..3 {
@@ -48,7 +48,7 @@ fn a_compaction_reads_only_what_has_changed_since_the_last_one() {
     // The rows are not durable.
     store.sync().unwrap();
     drop(store);
-    let mut store = Store::open(disk.clone(), DIR, settings()).unwrap();
+    let mut store = Store::open(&disk, DIR, settings()).unwrap();
     put_all(&mut store, 0..1);
     assert!(compact_all(&mut store, &disk) > 1_000_000);
     put_all(&mut store, 1..2);
@@ -58,7 +58,7 @@ fn a_compaction_reads_only_what_has_changed_since_the_last_one() {
 #[test]
 fn a_rewrite_does_not_read_the_records_that_the_compaction_has_dropped() {
     let disk = disk();
-    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings()).unwrap();
     put_all(&mut store, (0..500).map(|_| 0));
     let revision = store.view().revision();
     apply(&mut store, compact(revision)).unwrap();
@@ -74,7 +74,7 @@ fn steps_overlap_with_any_other_work() {
     let (mut hashes, mut swept) = (0, 0);
     for seed in 0..12 {
         let (mut rng, disk, mut model) = (Rng::with_seed(seed), disk(), Model::default());
-        let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+        let mut store = Store::create(&disk, DIR, settings()).unwrap();
         let (mut step, mut expected) = (None, Vec::new());
         for _ in 0..3_000 {
             let (view, mut command) = (store.view(), random_command(&mut rng, &model));
@@ -91,7 +91,7 @@ fn steps_overlap_with_any_other_work() {
             match (rng.u64(..400), step.take()) {
                 (0, running) => {
                     let view = store.view();
-                    store.install(&image_of(&view)[..], view.applied(), view.term(), view.conf_state()).unwrap();
+                    store.install(&image_of(&view), view.applied(), view.term(), view.conf_state()).unwrap();
                     // It aborts the unfinished hashes.
                     expected.clear();
                     step = running;
@@ -99,7 +99,7 @@ fn steps_overlap_with_any_other_work() {
                 (1, _) => {
                     store.sync().unwrap();
                     drop(store);
-                    store = Store::open(disk.clone(), DIR, settings()).unwrap();
+                    store = Store::open(&disk, DIR, settings()).unwrap();
                     expected.clear();
                 }
                 (_, None) => step = Some(store.begin_sweep().unwrap()),
@@ -131,7 +131,7 @@ fn steps_overlap_with_any_other_work() {
 fn a_power_loss_after_a_rewrite_keeps_the_compaction_and_its_keys() {
     for syncs in [false, true] {
         let disk = disk();
-        let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+        let mut store = Store::create(&disk, DIR, settings()).unwrap();
         put_all(&mut store, (0..200).map(|number| number % 3));
         store.sync().unwrap();
         let (revision, expected) = (store.view().revision(), store.view().range(&range_request("k", "l", 0)).unwrap());
@@ -144,7 +144,7 @@ fn a_power_loss_after_a_rewrite_keeps_the_compaction_and_its_keys() {
         assert!(store.stats().swept_bytes > 50_000);
         assert_eq!(store.durable() == store.applied().0, !syncs, "the rewrite syncs only if it must");
         drop(store);
-        let view = Store::open(disk.restart(), DIR, settings()).unwrap().view();
+        let view = Store::open(&disk.restart(), DIR, settings()).unwrap().view();
         assert_eq!(view.compacted(), revision);
         assert_eq!(view.range(&range_request("k", "l", revision)).unwrap().kvs, expected.kvs);
     }
@@ -153,7 +153,7 @@ fn a_power_loss_after_a_rewrite_keeps_the_compaction_and_its_keys() {
 #[test]
 fn a_failed_read_of_a_step_is_a_fault() {
     let disk = disk();
-    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings()).unwrap();
     put_all(&mut store, 0..1);
     apply(&mut store, delete("k0000", "")).unwrap();
     put_all(&mut store, 1..100);
@@ -169,7 +169,7 @@ fn a_failed_read_of_a_step_is_a_fault() {
 fn replies_and_leases_need_no_read_while_entries_are_applied() {
     let disk = disk();
     let settings = Settings { segment_bytes: 2 << 10, ..settings() };
-    let mut store = Store::create(disk.clone(), DIR, settings.clone()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings.clone()).unwrap();
     let mut model = Model::default();
     let leased = |key, lease| pb::InternalRaftRequest { put: Some(put_request(key, "old", lease)), ..request() };
     let padding = (0..200).map(|number| put("padding", &format!("{number:0200}")));
@@ -181,7 +181,7 @@ fn replies_and_leases_need_no_read_while_entries_are_applied() {
     // The index file has the leases apart from the keys.
     assert!(write_index(&mut store).unwrap());
     drop(store);
-    let mut store = Store::open(disk.clone(), DIR, settings).unwrap();
+    let mut store = Store::open(&disk, DIR, settings).unwrap();
 
     let operations = [
         Request::RequestRange(range_request("a", "d", 0)),

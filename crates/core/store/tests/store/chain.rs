@@ -19,16 +19,16 @@ fn workload(first: u64, count: u64) -> Vec<Entry> {
     (first..first + count).map(|index| entry(index, one(index))).collect()
 }
 
-fn new() -> (SimDisk, Store<SimDisk>) {
+fn new() -> (SimDisk, Store) {
     let disk = disk();
-    let store = Store::create(disk.clone(), DIR, settings()).unwrap();
+    let store = Store::create(&disk, DIR, settings()).unwrap();
     (disk, store)
 }
 
-fn reopened(disk: &SimDisk, mut store: Store<SimDisk>) -> Store<SimDisk> {
+fn reopened(disk: &SimDisk, mut store: Store) -> Store {
     store.sync().unwrap();
     drop(store);
-    Store::open(disk.clone(), DIR, settings()).unwrap()
+    Store::open(disk, DIR, settings()).unwrap()
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_snapshot_carries_the_chain_and_is_verified_against_it() {
     let plan = view.image().unwrap();
     let (image, snapshot_data) = (image_of(&view), plan.snapshot_data().unwrap());
     let (disk, mut receiver) = new();
-    receiver.install_with(&image[..], view.applied(), view.term(), view.conf_state(), &snapshot_data).unwrap();
+    receiver.install_with(&image, view.applied(), view.term(), view.conf_state(), &snapshot_data).unwrap();
     assert_eq!((receiver.view().link(), receiver.view().chain().base), (view.link(), store::chain::GENESIS));
     receiver = reopened(&disk, receiver);
     for store in [&mut sender, &mut receiver] {
@@ -74,9 +74,9 @@ fn a_snapshot_carries_the_chain_and_is_verified_against_it() {
     let location = damaged.windows(40).position(|bytes| bytes == [b'v'; 40]).expect("a long value");
     damaged[location] ^= 1;
     let (_, mut rejecting) = new();
-    let refused = rejecting.install_with(&damaged[..], view.applied(), view.term(), view.conf_state(), &snapshot_data);
+    let refused = rejecting.install_with(&damaged, view.applied(), view.term(), view.conf_state(), &snapshot_data);
     assert!(refused.unwrap_err().to_string().contains("the hash of the keys differs from the sender's"));
-    assert!(store::snapshot::check(&damaged[..], &snapshot_data).is_err());
+    assert!(store::snapshot::check(&damaged, &snapshot_data).is_err());
     assert_eq!(rejecting.applied().0, Index(0), "the store is unchanged");
 }
 
@@ -87,7 +87,7 @@ fn a_chain_adopted_after_an_etcd_snapshot_survives_restarts() {
     let view = all.view();
     let (disk, mut late) = new();
     // A snapshot from etcd has no chain.
-    late.install(&image_of(&view)[..], view.applied(), view.term(), view.conf_state()).unwrap();
+    late.install(&image_of(&view), view.applied(), view.term(), view.conf_state()).unwrap();
     assert_ne!(late.view().chain().base, store::chain::GENESIS);
     for store in [&mut all, &mut late] {
         store.apply(&workload(401, 64), &|_| true).unwrap();
@@ -126,7 +126,7 @@ fn restores_have_one_origin_only_if_they_have_the_same_data() {
     let restore = |image: &[u8], bump| {
         let (disk, mut store) = new();
         store
-            .restore(image, &store::RestoredCluster { index: Index(1), term: Term(1), bump, ..Default::default() })
+            .restore(&image, &store::RestoredCluster { index: Index(1), term: Term(1), bump, ..Default::default() })
             .unwrap();
         let lineage = store.view().lineage().clone();
         let view = reopened(&disk, store).view();

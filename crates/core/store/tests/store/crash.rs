@@ -33,7 +33,7 @@ const DIR: &str = "member/revisions";
 fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
     let mut rng = Rng::with_seed(seed);
     let disk = SimDisk::new(seed, SimFaults::default());
-    let mut store = Store::create(disk.clone(), DIR, settings.clone()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings.clone()).unwrap();
     let mut model = Model::default();
     let mut models = vec![model.clone()];
     let mut steps = Vec::new();
@@ -72,7 +72,7 @@ fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
 }
 
 /// Runs a step. Returns the durable index, if the step reports one.
-fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<Index>, Fault> {
+fn run_step(store: &mut Store, step: &Step) -> Result<Option<Index>, Fault> {
     match step {
         Step::Apply(entries) => {
             store.apply(entries, &|_| false)?;
@@ -91,7 +91,7 @@ fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<Index>, Fa
         }
         Step::Install(image, index, term) => {
             let conf_state = store.view().conf_state();
-            store.install(&image[..], *index, *term, conf_state).map(|()| Some(*index))
+            store.install(&image, *index, *term, conf_state).map(|()| Some(*index))
         }
     }
 }
@@ -103,7 +103,7 @@ struct Resumed {
 }
 
 /// Resumes the workload at the applied index.
-fn resume(store: &mut Store<SimDisk>, workload: &Workload, mut durable: Index) -> Resumed {
+fn resume(store: &mut Store, workload: &Workload, mut durable: Index) -> Resumed {
     let applied = store.applied().0;
     let start = workload.steps.iter().position(|(before, ..)| *before >= applied).unwrap_or(workload.steps.len());
     // With short frames a step is several batches, and some of them may have survived.
@@ -129,17 +129,17 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     let faults = SimFaults { power_loss_at: Some(operation), ..SimFaults::default() };
     let disk = SimDisk::new(seed.wrapping_mul(1_000_003) + operation, faults);
     let settings = || workload.settings.clone();
-    let (durable, created) = match Store::create(disk.clone(), DIR, settings()) {
+    let (durable, created) = match Store::create(&disk, DIR, settings()) {
         Ok(mut store) => (resume(&mut store, workload, Index(0)).durable, true),
         Err(_) => (Index(0), false),
     };
     // Half of the crashes are power failures, the others only kill the process.
     let disk = if operation.is_multiple_of(2) { disk.restart() } else { disk.restart_process() };
     let mut store = if Store::exists(&disk, DIR).unwrap() {
-        Store::open(disk.clone(), DIR, settings()).unwrap()
+        Store::open(&disk, DIR, settings()).unwrap()
     } else {
         assert!(!created, "a store that was created exists (operation {operation})");
-        Store::create(disk.clone(), DIR, settings()).unwrap()
+        Store::create(&disk, DIR, settings()).unwrap()
     };
     let applied = store.applied().0;
     assert!(applied >= durable, "operation {operation}: {durable} was durable, {applied} was recovered");
@@ -154,7 +154,7 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     if !has_ended {
         drop(store);
         disk.restart();
-        store = Store::open(disk.clone(), DIR, settings()).unwrap();
+        store = Store::open(&disk, DIR, settings()).unwrap();
         assert!(store.applied().0 >= more, "operation {operation}, second crash");
         assert_same(&store.view(), &workload.models[store.applied().0.0 as usize], &mut rng);
         assert!(resume(&mut store, workload, Index(0)).has_ended);
@@ -165,7 +165,7 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     assert_same_history(&store.view(), model, model.compacted.max(1));
     store.flush().unwrap();
     drop(store);
-    let store = Store::open(disk, DIR, settings()).unwrap();
+    let store = Store::open(&disk, DIR, settings()).unwrap();
     assert_same(&store.view(), model, &mut rng);
 }
 

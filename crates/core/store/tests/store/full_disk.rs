@@ -12,9 +12,9 @@ fn few_files(files_max: u64) -> SimFaults {
     SimFaults { files_max: Some(files_max), ..SimFaults::default() }
 }
 
-fn reopened(store: Store<SimDisk>, disk: &SimDisk) -> Store<SimDisk> {
+fn reopened(store: Store, disk: &SimDisk) -> Store {
     drop(store);
-    Store::open(disk.clone(), DIR, settings()).unwrap()
+    Store::open(disk, DIR, settings()).unwrap()
 }
 
 /// If the next segment cannot be created, the active one keeps growing until there is space.
@@ -22,7 +22,7 @@ fn reopened(store: Store<SimDisk>, disk: &SimDisk) -> Store<SimDisk> {
 fn failed_segment_creation_is_retried_later() {
     for over_quota in [false, true] {
         let disk = disk();
-        let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+        let mut store = Store::create(&disk, DIR, settings()).unwrap();
         disk.set_faults(SimFaults { over_quota, ..few_files(1) });
         for at in 0..200 {
             apply(&mut store, put(&format!("k{at:03}"), &"v".repeat(100))).unwrap();
@@ -42,7 +42,7 @@ fn failed_segment_creation_is_retried_later() {
 #[test]
 fn segment_growth_is_bounded() {
     let disk = disk();
-    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings()).unwrap();
     let (shared_disk, waited) = (disk.clone(), Arc::new(AtomicU64::new(0)));
     let count = waited.clone();
     store.wait_when_full(Box::new(move |_| {
@@ -70,7 +70,7 @@ fn segment_growth_is_bounded() {
 fn an_installation_that_cannot_create_a_file_can_be_retried() {
     for over_quota in [false, true] {
         let disk = disk();
-        let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+        let mut store = Store::create(&disk, DIR, settings()).unwrap();
         for at in 0..200 {
             apply(&mut store, put(&format!("k{at:03}"), &"v".repeat(100))).unwrap();
         }
@@ -81,7 +81,7 @@ fn an_installation_that_cannot_create_a_file_can_be_retried() {
         let mut refused = 0;
         for more in 0.. {
             disk.set_faults(SimFaults { over_quota, ..few_files(files + more) });
-            match store.install(&image[..], view.applied() + 5, view.term(), view.conf_state()) {
+            match store.install(&image, view.applied() + 5, view.term(), view.conf_state()) {
                 Ok(()) => break,
                 Err(fault) => assert!(matches!(&fault, Fault::Disk { .. }) && fault.is_full(), "{fault}"),
             }
@@ -95,9 +95,9 @@ fn an_installation_that_cannot_create_a_file_can_be_retried() {
 const RESERVE_BYTES: u64 = 4 << 10;
 
 /// A compacted but unswept store whose segments are one third live.
-fn half_dead(disk: &SimDisk) -> Store<SimDisk> {
+fn half_dead(disk: &SimDisk) -> Store {
     let settings = store::Settings { sweep_reserve_bytes: RESERVE_BYTES, ..settings() };
-    let mut store = Store::create(disk.clone(), DIR, settings).unwrap();
+    let mut store = Store::create(disk, DIR, settings).unwrap();
     for at in 0..300 {
         let key = if at % 3 == 0 { format!("k{at:03}") } else { "again".to_owned() };
         apply(&mut store, put(&key, &"v".repeat(100))).unwrap();
@@ -117,7 +117,7 @@ fn set_free_bytes(disk: &SimDisk, bytes: u64) {
 }
 
 /// Runs up to `times` sweep steps.
-fn idle(store: &mut Store<SimDisk>, times: u32, budget_bytes: u64) {
+fn idle(store: &mut Store, times: u32, budget_bytes: u64) {
     for _ in 0..times {
         if store.wants_sweep() {
             store.sweep(budget_bytes).unwrap();
@@ -125,7 +125,7 @@ fn idle(store: &mut Store<SimDisk>, times: u32, budget_bytes: u64) {
     }
 }
 
-fn sweep_and_verify(mut store: Store<SimDisk>, disk: &SimDisk) {
+fn sweep_and_verify(mut store: Store, disk: &SimDisk) {
     let hash = store.view().hash_kv(0).unwrap();
     let before = store.stats().size_bytes;
     idle(&mut store, 1_000, 64 << 10);
@@ -172,7 +172,7 @@ fn a_sweep_starts_only_if_it_fits_on_the_disk() {
 fn dead_segments_are_swept_below_the_reserve() {
     let disk = disk();
     let settings = store::Settings { sweep_reserve_bytes: 1 << 20, ..settings() };
-    let mut store = Store::create(disk.clone(), DIR, settings).unwrap();
+    let mut store = Store::create(&disk, DIR, settings).unwrap();
     for at in 0..600 {
         apply(&mut store, put(&format!("k{:03}", at % 50), &"v".repeat(100))).unwrap();
     }
@@ -197,7 +197,7 @@ fn dead_segments_are_swept_below_the_reserve() {
 fn client_writes_abort_a_rewrite_to_get_space() {
     let disk = disk();
     let settings = store::Settings { segment_bytes: 8 << 20, ..settings() };
-    let mut store = Store::create(disk.clone(), DIR, settings).unwrap();
+    let mut store = Store::create(&disk, DIR, settings).unwrap();
     store.wait_when_full(Box::new(|fault| panic!("unexpected wait: {fault}")));
     let value = "v".repeat(50_000);
     // One value in twenty stays live, which amounts to 400 kB per segment.
@@ -238,7 +238,7 @@ fn client_writes_abort_a_rewrite_to_get_space() {
 fn a_snapshot_aborts_a_rewrite_to_get_space() {
     let disk = disk();
     let settings = store::Settings { segment_bytes: 8 << 20, ..settings() };
-    let mut store = Store::create(disk.clone(), DIR, settings).unwrap();
+    let mut store = Store::create(&disk, DIR, settings).unwrap();
     let value = "v".repeat(50_000);
     for at in 0..200 {
         let key = if at % 20 == 0 { format!("k{at:04}") } else { "again".to_owned() };
@@ -258,7 +258,7 @@ fn a_snapshot_aborts_a_rewrite_to_get_space() {
     assert!(free() < 600_000, "the rewrite is in progress");
     let view = store.view();
     let (image, hash) = (image_of(&view), view.hash_kv(0).unwrap());
-    store.install(&image[..], view.applied() + 5, view.term(), view.conf_state().clone()).unwrap();
+    store.install(&image, view.applied() + 5, view.term(), view.conf_state().clone()).unwrap();
     assert_eq!(store.view().hash_kv(0).unwrap(), hash);
 }
 

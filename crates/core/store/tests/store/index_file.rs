@@ -9,8 +9,8 @@ const DIR: &str = "store";
 const INDEX: &str = "store/index";
 
 /// 200 keys with values of 2 KB, every tenth with a lease, and an index file.
-fn indexed(disk: &SimDisk) -> Store<SimDisk> {
-    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+fn indexed(disk: &SimDisk) -> Store {
+    let mut store = Store::create(disk, DIR, settings()).unwrap();
     apply(&mut store, grant(7, 100)).unwrap();
     for at in 0..200 {
         let put = put_request(&format!("k{at:03}"), &"v".repeat(2_000), if at % 10 == 0 { 7 } else { 0 });
@@ -21,19 +21,19 @@ fn indexed(disk: &SimDisk) -> Store<SimDisk> {
 }
 
 /// Reopens the store and compares it. Returns it and the bytes that the start has read.
-fn reopened(mut store: Store<SimDisk>, disk: &SimDisk) -> (Store<SimDisk>, u64) {
+fn reopened(mut store: Store, disk: &SimDisk) -> (Store, u64) {
     store.sync().unwrap();
-    let content = |store: &Store<SimDisk>| (image_of(&store.view()), store.view().link(), store.view().lease_keys(7));
+    let content = |store: &Store| (image_of(&store.view()), store.view().link(), store.view().lease_keys(7));
     let expected = content(&store);
     drop(store);
     let before = disk.stats().read_bytes;
-    let store = Store::open(disk.clone(), DIR, settings()).unwrap();
+    let store = Store::open(disk, DIR, settings()).unwrap();
     let read_bytes = disk.stats().read_bytes - before;
     assert!(content(&store) == expected, "the content is the same");
     (store, read_bytes)
 }
 
-fn compact_and_sweep(store: &mut Store<SimDisk>) {
+fn compact_and_sweep(store: &mut Store) {
     let revision = store.view().revision();
     apply(store, compact(revision)).unwrap();
     sweep_all(store);
@@ -93,7 +93,7 @@ fn the_index_file_of_a_later_or_another_log_is_removed() {
     source.read_at(0, &mut bytes).unwrap();
     for (puts, value) in [(100, "v"), (300, "w")] {
         let disk = disk();
-        let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+        let mut store = Store::create(&disk, DIR, settings()).unwrap();
         apply(&mut store, grant(7, 100)).unwrap();
         for at in 0..puts {
             let put = put_request(&format!("k{at:03}"), &value.repeat(2_000), if at % 10 == 0 { 7 } else { 0 });
@@ -106,7 +106,7 @@ fn the_index_file_of_a_later_or_another_log_is_removed() {
     let disk = disk();
     let mut store = indexed(&disk);
     let view = store.view();
-    store.install(&image_of(&view)[..], view.applied() + 1, view.term(), view.conf_state()).unwrap();
+    store.install(&image_of(&view), view.applied() + 1, view.term(), view.conf_state()).unwrap();
     reopened(store, &disk);
     assert!(!disk.exists(INDEX).unwrap());
 }
@@ -127,7 +127,7 @@ fn a_failed_index_file_leaves_the_previous_one() {
     assert!(reopened(store, &disk).1 < 200_000);
 }
 
-fn scrub(store: &Store<SimDisk>, disk: &SimDisk) -> Result<u64, Fault> {
+fn scrub(store: &Store, disk: &SimDisk) -> Result<u64, Fault> {
     let (mut last, mut segments) = (None, 0);
     while let Some(mut scrub) = store.view().scrub(last.as_ref()) {
         while scrub.step(disk, 3_000)?.is_some() {}
@@ -148,24 +148,24 @@ fn damage_that_a_start_does_not_read_is_found_by_a_read_and_by_a_scrub() {
     let damaged = format!("{DIR}/{}", disk.list(DIR).unwrap()[3]);
     disk.flip_bit(&damaged, 3_000, 0).unwrap();
 
-    let store = Store::open(disk.clone(), DIR, settings()).unwrap();
+    let store = Store::open(&disk, DIR, settings()).unwrap();
     let read = store.view().range(&range_request("k", "l", 0)).unwrap_err().to_string();
     assert!(read.contains(&damaged), "{read}");
     let shared = store.view().range_within(&range_request("k", "l", 0), &Default::default(), usize::MAX);
     assert_eq!(shared.unwrap_err().to_string(), read, "records that share a read are verified too");
-    let strict = Store::open(disk::Overlay::new(disk.clone()), DIR, Settings { reads_index: false, ..settings() });
+    let strict = Store::open(&disk::Overlay::new(&disk), DIR, Settings { reads_index: false, ..settings() });
     assert!(strict.is_err(), "tools read everything");
     let found = scrub(&store, &disk).unwrap_err().to_string();
     assert!(found.contains(&damaged), "{found}");
     drop(store);
-    let refused = Store::open(disk, DIR, settings()).unwrap_err().to_string();
+    let refused = Store::open(&disk, DIR, settings()).unwrap_err().to_string();
     assert_eq!(refused, found, "the next start refuses the directory");
 }
 
 #[test]
 fn a_segment_that_was_rewritten_without_a_compaction_passes_the_scrub() {
     let disk = disk();
-    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings()).unwrap();
     for at in 0..300 {
         apply(&mut store, put(&format!("k{at:03}"), "v")).unwrap();
     }

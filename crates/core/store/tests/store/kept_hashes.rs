@@ -16,12 +16,12 @@ const DIR: &str = "revisions";
 /// The revision, the hash and the previous compacted revision.
 type Expected = (i64, u32, i64);
 
-fn new_store() -> Store<SimDisk> {
-    Store::create(disk(), DIR, settings()).unwrap()
+fn new_store() -> Store {
+    Store::create(&disk(), DIR, settings()).unwrap()
 }
 
-fn eight_puts(disk: &SimDisk) -> Store<SimDisk> {
-    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+fn eight_puts(disk: &SimDisk) -> Store {
+    let mut store = Store::create(disk, DIR, settings()).unwrap();
     for at in 1..=8 {
         apply(&mut store, put("k", &format!("v{at}"))).unwrap();
     }
@@ -29,7 +29,7 @@ fn eight_puts(disk: &SimDisk) -> Store<SimDisk> {
 }
 
 #[track_caller]
-fn assert_hashes(store: &Store<SimDisk>, hashes: &[Expected], compacted: &[i64]) {
+fn assert_hashes(store: &Store, hashes: &[Expected], compacted: &[i64]) {
     let view = store.view();
     for &(hash_revision, hash, compact_revision) in hashes {
         assert_eq!(view.hash_kv(hash_revision).unwrap(), HashKv { hash, compact_revision, hash_revision });
@@ -40,7 +40,7 @@ fn assert_hashes(store: &Store<SimDisk>, hashes: &[Expected], compacted: &[i64])
 }
 
 /// Runs all background work.
-fn idle(store: &mut Store<SimDisk>) {
+fn idle(store: &mut Store) {
     while store.wants_sweep() {
         store.sweep(4 << 10).unwrap();
     }
@@ -68,7 +68,7 @@ fn a_compaction_caches_the_hash_from_before_it() {
         // The hashes do not survive a restart.
         store.sync().unwrap();
         drop(store);
-        let mut store = Store::open(disk, DIR, settings()).unwrap();
+        let mut store = Store::open(&disk, DIR, settings()).unwrap();
         assert_hashes(&store, &[(6, 797920300, 6), (7, 1765594076, 6), (8, 2224956909, 6)], &[4, 5]);
         apply(&mut store, compact(8)).unwrap();
         assert_hashes(&store, &[(8, 2224956909, 6), (9, 840968994, 8)], &[4, 6, 7]);
@@ -139,7 +139,7 @@ fn compactions_in_quick_succession_cache_no_hash() {
 fn a_hot_key_is_hashed_in_small_steps() {
     const CHANGES: usize = 5_000;
     let settings = store::Settings { segment_bytes: 1 << 20, ..settings() };
-    let mut store = Store::create(disk(), DIR, settings).unwrap();
+    let mut store = Store::create(&disk(), DIR, settings).unwrap();
     apply(&mut store, put("counter", "0")).unwrap();
     apply(&mut store, compact(2)).unwrap();
     idle(&mut store);
@@ -162,7 +162,7 @@ fn a_hot_key_is_hashed_in_small_steps() {
 #[test]
 fn large_values_are_read_a_few_at_a_time() {
     let settings = store::Settings { segment_bytes: 4 << 20, ..settings() };
-    let mut store = Store::create(disk(), DIR, settings).unwrap();
+    let mut store = Store::create(&disk(), DIR, settings).unwrap();
     apply(&mut store, put("large", "0")).unwrap();
     apply(&mut store, compact(2)).unwrap();
     idle(&mut store);
@@ -208,7 +208,7 @@ fn cached_hashes_survive_a_snapshot() {
     let cached = [(4, 1828632844, -1), (6, 1777422126, 4)];
     assert_hashes(&store, &cached, &[5]);
     let view = store.view();
-    store.install(&image_of(&view)[..], view.applied() + 5, view.term(), view.conf_state().clone()).unwrap();
+    store.install(&image_of(&view), view.applied() + 5, view.term(), view.conf_state().clone()).unwrap();
     assert_hashes(&store, &cached, &[5]);
 }
 

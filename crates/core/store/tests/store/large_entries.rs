@@ -19,8 +19,8 @@ fn few_in_a_frame() -> Settings {
 }
 
 /// A store with many keys, half of them on a lease; flushed and synced.
-fn with_keys(disk: &SimDisk, settings: Settings) -> Store<SimDisk> {
-    let mut store = Store::create(disk.clone(), DIR, settings).unwrap();
+fn with_keys(disk: &SimDisk, settings: Settings) -> Store {
+    let mut store = Store::create(disk, DIR, settings).unwrap();
     apply(&mut store, grant(7, 60)).unwrap();
     for at in 0..KEYS {
         let put = put_request(&format!("k{at:03}"), "v", if at % 2 == 0 { 7 } else { 0 });
@@ -43,7 +43,7 @@ fn frames(disk: &SimDisk) -> Vec<(u8, u64)> {
 }
 
 /// A dump of the store's current state and history.
-fn dump(store: &Store<SimDisk>) -> String {
+fn dump(store: &Store) -> String {
     let view = store.view();
     let hash = view.hash_kv(0).unwrap();
     let history: Vec<_> = view.history(1, i64::MAX).map(|events| events.unwrap()).collect();
@@ -75,7 +75,7 @@ fn a_mass_deletion_survives_a_restart() {
         assert_eq!(dump(&store), dump(&plain));
         store.sync().unwrap();
         drop(store);
-        let store = Store::open(disk, DIR, few_in_a_frame()).unwrap();
+        let store = Store::open(&disk, DIR, few_in_a_frame()).unwrap();
         assert_eq!(dump(&store), dump(&plain));
     }
 }
@@ -95,7 +95,7 @@ fn a_crash_between_the_frames_leaves_none_of_them() {
         disk.kill();
         let disk = if seed % 3 == 0 { disk.restart_process() } else { disk.restart() };
         let written = frames(&disk);
-        let mut store = Store::open(disk.clone(), DIR, few_in_a_frame()).unwrap();
+        let mut store = Store::open(&disk, DIR, few_in_a_frame()).unwrap();
         if store.applied().0 == before.0 {
             assert!(!done, "seed {seed}: it was durable");
             assert_eq!(dump(&store), before.1, "seed {seed}");
@@ -110,7 +110,7 @@ fn a_crash_between_the_frames_leaves_none_of_them() {
         store.sync().unwrap();
         let after = dump(&store);
         drop(store);
-        let store = Store::open(disk.restart(), DIR, few_in_a_frame()).unwrap();
+        let store = Store::open(&disk.restart(), DIR, few_in_a_frame()).unwrap();
         assert_eq!(dump(&store), after, "seed {seed}");
         assert_eq!(store.view().count(store::keys::KeyRange::ALL), 0);
     }
@@ -126,7 +126,7 @@ fn an_incomplete_batch_in_a_sealed_segment_is_corruption() {
     apply(&mut store, delete("a", "z")).unwrap();
     store.sync().unwrap();
     drop(store);
-    let mut store = Store::open(disk.clone(), DIR, settings.clone()).unwrap();
+    let mut store = Store::open(&disk, DIR, settings.clone()).unwrap();
     apply(&mut store, put("in", "the next")).unwrap();
     store.sync().unwrap();
     drop(store);
@@ -152,7 +152,7 @@ fn an_incomplete_batch_in_a_sealed_segment_is_corruption() {
         assert_eq!(frames.last().unwrap().0 == UNFINISHED, at == 0);
     }
     let length = disk.open(&path(0), OpenMode::Read).unwrap().len().unwrap();
-    let message = Store::open(disk, DIR, settings).unwrap_err().to_string();
+    let message = Store::open(&disk, DIR, settings).unwrap_err().to_string();
     let expected = format!("{} is corrupt at offset {length}: the last frame of a batch is missing", path(0));
     assert_eq!(message, expected);
 }
@@ -162,7 +162,7 @@ fn an_incomplete_batch_in_a_sealed_segment_is_corruption() {
 fn batches_are_limited_by_the_size_of_their_changes() {
     let disk = disk();
     let settings = Settings { frame_bytes: 4 << 10, segment_bytes: 1 << 20, ..settings() };
-    let mut store = Store::create(disk.clone(), DIR, settings.clone()).unwrap();
+    let mut store = Store::create(&disk, DIR, settings.clone()).unwrap();
     apply(&mut store, put("k", &"v".repeat(1_000))).unwrap();
     let keeps = pb::PutRequest { ignore_value: true, value: Bytes::new(), ..put_request("k", "", 0) };
     let request = pb::InternalRaftRequest { put: Some(keeps), ..request() };
@@ -175,5 +175,5 @@ fn batches_are_limited_by_the_size_of_their_changes() {
     assert!(lengths.iter().all(|length| *length < (4 << 10) + 1_200), "{lengths:?}");
     let expected = dump(&store);
     drop(store);
-    assert_eq!(dump(&Store::open(disk, DIR, settings).unwrap()), expected);
+    assert_eq!(dump(&Store::open(&disk, DIR, settings).unwrap()), expected);
 }

@@ -9,8 +9,8 @@ const HEADER: Header = Header { cluster_id: 2, member_id: MemberId(1), revision:
 
 /// Keys with several versions, leases and common value prefixes. Some are deleted or recreated; old history is
 /// compacted.
-fn filled(rng: &mut Rng) -> Store<disk::SimDisk> {
-    let mut store = Store::create(disk(), "store", settings()).unwrap();
+fn filled(rng: &mut Rng) -> Store {
+    let mut store = Store::create(&disk(), "store", settings()).unwrap();
     apply(&mut store, grant(9, 100)).unwrap();
     for step in 0..1_500 {
         let key = format!("k{:03}", rng.u64(..400));

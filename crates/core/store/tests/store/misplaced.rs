@@ -10,8 +10,8 @@ const KEYS: usize = 8;
 const FRAME_BYTES: u64 = 128;
 
 /// A store with one record per frame. All frames except the first hundred or so have the same length.
-fn filled(disk: &SimDisk, seed: usize) -> Store<SimDisk> {
-    let mut store = Store::create(disk.clone(), "store", settings()).unwrap();
+fn filled(disk: &SimDisk, seed: usize) -> Store {
+    let mut store = Store::create(disk, "store", settings()).unwrap();
     let mut length = 10;
     for step in seed..seed + 900 {
         let before = store.view().size_bytes();
@@ -26,7 +26,7 @@ fn filled(disk: &SimDisk, seed: usize) -> Store<SimDisk> {
 }
 
 /// Reads a view's history in several ways. Returns a label and the result or error message of each read.
-fn read_history(view: &View<SimDisk>) -> Vec<(String, Result<String, String>)> {
+fn read_history(view: &View) -> Vec<(String, Result<String, String>)> {
     let mut reads = Vec::new();
     for at in (2..view.revision()).step_by(7) {
         for key in 0..KEYS {

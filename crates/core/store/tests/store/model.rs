@@ -10,10 +10,10 @@ use store::{Settings, Stats, Store};
 
 /// Opens the store with its index file, and checks that a replay of all segments gives the same. Returns whether the
 /// file spared any reading.
-fn reopen(disk: &SimDisk, settings: &Settings) -> (Store<SimDisk>, bool) {
+fn reopen(disk: &SimDisk, settings: &Settings) -> (Store, bool) {
     let without_index = Settings { reads_index: false, ..settings.clone() };
-    let replayed = Store::open(Overlay::new(disk.clone()), "revisions", without_index).unwrap();
-    let store = Store::open(disk.clone(), "revisions", settings.clone()).unwrap();
+    let replayed = Store::open(&Overlay::new(disk), "revisions", without_index).unwrap();
+    let store = Store::open(disk, "revisions", settings.clone()).unwrap();
     let state = |stats: Stats| Stats {
         replayed_bytes: 0,
         is_index_discarded: false,
@@ -30,7 +30,7 @@ fn reopen(disk: &SimDisk, settings: &Settings) -> (Store<SimDisk>, bool) {
 fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64, u64) {
     let mut rng = Rng::with_seed(seed);
     let disk = disk();
-    let mut store = Store::create(disk.clone(), "revisions", settings.clone()).unwrap();
+    let mut store = Store::create(&disk, "revisions", settings.clone()).unwrap();
     let mut model = Model::default();
     let mut kept = Vec::new();
     let (mut swept, mut segments, mut indexed) = (0, 0, 0);
@@ -80,7 +80,7 @@ fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64, u64) {
             let view = store.view();
             let image = image_of(&view);
             let hash = view.hash_kv(0).unwrap();
-            store.install(&image[..], view.applied() + 5, view.term(), view.conf_state()).unwrap();
+            store.install(&image, view.applied() + 5, view.term(), view.conf_state()).unwrap();
             assert_eq!(store.applied(), (view.applied() + 5, view.term()));
             assert_eq!(store.view().hash_kv(0).unwrap(), hash);
             assert_same(&view, &model, &mut rng);

@@ -15,8 +15,8 @@ use store::{
     Refusal, Reply, Settings, Store, Term,
 };
 
-fn new_store() -> Store<disk::SimDisk> {
-    Store::create(disk(), "revisions", settings()).unwrap()
+fn new_store() -> Store {
+    Store::create(&disk(), "revisions", settings()).unwrap()
 }
 
 fn alarm(action: pb::alarm_request::AlarmAction, member_id: u64, kind: AlarmKind) -> pb::InternalRaftRequest {
@@ -98,8 +98,8 @@ fn live_keys_are_counted() {
 fn a_quota_changes_the_response_and_not_the_effect() {
     let disk = disk();
     let tight = Settings { quota_bytes: Some(4000), ..settings() };
-    let mut store = Store::create(disk.clone(), "a", tight).unwrap();
-    let mut wide = Store::create(disk, "b", settings()).unwrap();
+    let mut store = Store::create(&disk, "a", tight).unwrap();
+    let mut wide = Store::create(&disk, "b", settings()).unwrap();
     let value = "v".repeat(500);
     let mut refused = 0;
     for at in 0..10 {
@@ -218,7 +218,7 @@ fn revoking_a_lease_deletes_its_keys_in_order() {
 #[test]
 fn members_are_added_and_publish_their_attributes() {
     let disk = disk();
-    let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
+    let mut store = Store::create(&disk, "revisions", settings()).unwrap();
     let change = |index: u64, kind: raftpb::ConfChangeType, id: u64, url: &str| {
         let context = format!(r#"{{"id":{id},"peerURLs":["{url}"]}}"#).into();
         let change = raftpb::ConfChange { id: 100 + index, r#type: kind.into(), node_id: id, context };
@@ -267,7 +267,7 @@ fn members_are_added_and_publish_their_attributes() {
     store.sync().unwrap();
     drop(store);
 
-    let store = Store::open(disk, "revisions", settings()).unwrap();
+    let store = Store::open(&disk, "revisions", settings()).unwrap();
     let view = store.view();
     assert_eq!((view.applied(), view.roster().cluster_version()), (Index(6), Some("3.5.0")));
     assert_eq!(view.roster().get(MemberId(5)).unwrap().name, "five");
@@ -290,7 +290,7 @@ fn an_unknown_request_is_a_fault() {
 fn the_revision_outlives_the_last_deletion() {
     // etcd #17780: compaction removed the last tombstone, and a restart derived the revision from the remaining rows.
     let disk = disk();
-    let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
+    let mut store = Store::create(&disk, "revisions", settings()).unwrap();
     apply_all(&mut store, vec![put("a", "1"), delete("a", ""), put("b", "1"), delete("b", ""), compact(5)]);
     while store.view().revision() < 200 {
         apply_all(&mut store, vec![put("c", &"v".repeat(300)), delete("c", "")]);
@@ -304,7 +304,7 @@ fn the_revision_outlives_the_last_deletion() {
     assert_eq!((rows[0].revision.main, rows[0].tombstone), (revision, true));
     store.sync().unwrap();
     drop(store);
-    let mut store = Store::open(disk, "revisions", settings()).unwrap();
+    let mut store = Store::open(&disk, "revisions", settings()).unwrap();
     assert_eq!((store.view().revision(), store.view().compacted()), (revision, revision));
     let events: Vec<_> = store.view().history(revision, revision).map(Result::unwrap).collect();
     assert_eq!(events[0].events[0].kind, EventKind::Delete, "a watch from that revision must receive it");
@@ -334,8 +334,8 @@ fn reads_are_refused_below_the_compacted_revision_but_not_at_it() {
 #[test]
 fn members_that_are_at_different_points_of_sweeping_hash_alike() {
     let disk = disk();
-    let mut swept = Store::create(disk.clone(), "swept", settings()).unwrap();
-    let mut whole = Store::create(disk, "whole", Settings { segment_bytes: 1 << 30, ..settings() }).unwrap();
+    let mut swept = Store::create(&disk, "swept", settings()).unwrap();
+    let mut whole = Store::create(&disk, "whole", Settings { segment_bytes: 1 << 30, ..settings() }).unwrap();
     let mut rng = Rng::with_seed(3);
     for round in 0..60 {
         let requests: Vec<_> = (0..30)
@@ -363,7 +363,7 @@ fn members_that_are_at_different_points_of_sweeping_hash_alike() {
 #[test]
 fn a_flipped_bit_is_reported_with_its_file() {
     let disk = disk();
-    let mut store = Store::create(disk.clone(), "revisions", Settings { resident_bytes: 0, ..settings() }).unwrap();
+    let mut store = Store::create(&disk, "revisions", Settings { resident_bytes: 0, ..settings() }).unwrap();
     for at in 0..200 {
         apply(&mut store, put(&format!("k{at:03}"), &"v".repeat(100))).unwrap();
     }
@@ -382,7 +382,7 @@ fn a_flipped_bit_is_reported_with_its_file() {
     let failed = (0..200).filter(|at| view.kv_at(format!("k{at:03}").as_bytes(), i64::MAX).is_err()).count();
     assert_eq!(failed, 1, "only the read of the affected key fails");
     drop((view, store));
-    let fault = Store::open(disk, "revisions", settings()).unwrap_err();
+    let fault = Store::open(&disk, "revisions", settings()).unwrap_err();
     assert!(matches!(&fault, Fault::Corrupt { file, .. } if *file == path), "{fault}");
 }
 
@@ -390,12 +390,12 @@ fn a_flipped_bit_is_reported_with_its_file() {
 fn an_existing_store_cannot_be_created_again() {
     let disk = disk();
     assert!(!Store::exists(&disk, "revisions").unwrap());
-    assert!(Store::open(disk.clone(), "revisions", settings()).is_err());
-    let store = Store::create(disk.clone(), "revisions", settings()).unwrap();
+    assert!(Store::open(&disk, "revisions", settings()).is_err());
+    let store = Store::create(&disk, "revisions", settings()).unwrap();
     assert!(Store::exists(&disk, "revisions").unwrap());
     assert_eq!((store.applied(), store.view().revision(), store.view().compacted()), ((Index(0), Term(0)), 1, -1));
     drop(store);
-    assert!(Store::create(disk, "revisions", settings()).is_err(), "nothing is overwritten");
+    assert!(Store::create(&disk, "revisions", settings()).is_err(), "nothing is overwritten");
 }
 
 #[test]
@@ -408,7 +408,7 @@ fn an_invalid_image_leaves_the_store_unchanged() {
         let mut damaged = image.clone();
         damaged.truncate(length);
         let conf_state = raftpb::ConfState::default();
-        assert!(matches!(store.install(&damaged[..], Index(9), Term(9), conf_state), Err(Fault::Image(_))), "{length}");
+        assert!(matches!(store.install(&damaged, Index(9), Term(9), conf_state), Err(Fault::Image(_))), "{length}");
     }
     assert_eq!((store.applied().0, store.view().revision()), (Index(2), 3));
     for at in 0..100 {
@@ -448,13 +448,13 @@ fn a_full_disk_blocks_the_store_after_a_snapshot_too() {
         let view = store.view();
         let image = image_of(&view);
         let (index, term) = (view.applied() + 5, view.term());
-        store.install(&image[..], index, term, raftpb::ConfState::default()).unwrap();
+        store.install(&image, index, term, raftpb::ConfState::default()).unwrap();
     });
 }
 
 /// A store with one key, and a counter of its waits for free space. Space is freed at wait number `freed_at`.
-fn waiting_store(disk: &disk::SimDisk, freed_at: u64) -> (Store<disk::SimDisk>, Arc<AtomicU64>) {
-    let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
+fn waiting_store(disk: &disk::SimDisk, freed_at: u64) -> (Store, Arc<AtomicU64>) {
+    let mut store = Store::create(disk, "revisions", settings()).unwrap();
     apply(&mut store, put("before", "1")).unwrap();
     let waited = Arc::new(AtomicU64::new(0));
     let (shared_disk, count) = (disk.clone(), waited.clone());
@@ -467,7 +467,7 @@ fn waiting_store(disk: &disk::SimDisk, freed_at: u64) -> (Store<disk::SimDisk>, 
     (store, waited)
 }
 
-fn full_disk(meanwhile: impl Fn(&mut Store<disk::SimDisk>)) {
+fn full_disk(meanwhile: impl Fn(&mut Store)) {
     let disk = disk();
     let (mut store, waited) = waiting_store(&disk, 3);
     meanwhile(&mut store);
@@ -479,7 +479,7 @@ fn full_disk(meanwhile: impl Fn(&mut Store<disk::SimDisk>)) {
     store.sync().unwrap();
     let hash = store.view().hash_kv(0).unwrap();
     drop(store);
-    let store = Store::open(disk, "revisions", settings()).unwrap();
+    let store = Store::open(&disk, "revisions", settings()).unwrap();
     assert_eq!(store.view().hash_kv(0).unwrap(), hash, "entries applied on a full disk are kept");
     assert_eq!(store.view().count(store::keys::KeyRange::ALL), 61);
 }
@@ -491,7 +491,7 @@ fn a_full_disk_blocks_the_store_after_a_retried_snapshot() {
     let (mut store, waited) = waiting_store(&disk, 1);
     let view = store.view();
     let image = image_of(&view);
-    let mut install = || store.install(&image[..], view.applied() + 5, view.term(), view.conf_state());
+    let mut install = || store.install(&image, view.applied() + 5, view.term(), view.conf_state());
     // Run out of space at every possible point.
     let mut refused = 0;
     for capacity in (1..).step_by(16) {
@@ -543,7 +543,7 @@ fn a_negative_revision_hashes_no_rows() {
 fn cheap_entries_do_no_disk_io() {
     let disk = disk();
     let mut rng = Rng::with_seed(5);
-    let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
+    let mut store = Store::create(&disk, "revisions", settings()).unwrap();
     let (mut model, mut cheap) = (Model::default(), 0);
     for index in 1..3_000 {
         let command = random_command(&mut rng, &model);

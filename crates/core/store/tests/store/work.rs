@@ -8,9 +8,9 @@ use store::keys::{Head, KeyRange, Keys, Location};
 use store::{Header, Reply, Revision, Settings, Store};
 
 /// A store in which each of `keys` keys was put `times` times, in turn. Almost nothing is resident.
-fn filled(disk: &SimDisk, keys: usize, times: usize) -> Store<SimDisk> {
+fn filled(disk: &SimDisk, keys: usize, times: usize) -> Store {
     let settings = Settings { segment_bytes: 64 << 10, resident_bytes: 0, ..settings() };
-    let mut store = Store::create(disk.clone(), "store", settings).unwrap();
+    let mut store = Store::create(disk, "store", settings).unwrap();
     let puts: Vec<_> = (0..keys * times).map(|at| put(&format!("k{:04}", at % keys), &format!("{at:0100}"))).collect();
     for batch in puts.chunks(100) {
         apply_all(&mut store, batch.to_vec());
@@ -55,7 +55,7 @@ fn a_list_at_an_old_revision_reads_only_the_returned_keys() {
 fn small_records_share_a_read_unless_they_are_far_apart() {
     let disk = disk();
     let mut store = filled(&disk, 2_000, 1);
-    let read = |store: &Store<SimDisk>, request: &pb::RangeRequest| {
+    let read = |store: &Store, request: &pb::RangeRequest| {
         let (view, before) = (store.view(), disk.stats());
         let message = view.range_within(request, &Header::default(), usize::MAX).unwrap().unwrap();
         let cost = (disk.stats().reads - before.reads, disk.stats().read_bytes - before.read_bytes);
@@ -276,7 +276,7 @@ fn an_image_is_planned_without_a_read_and_skips_compacted_records() {
 /// The sub revisions of a large deletion do not fit in the words by which a batch of searches is sorted.
 #[test]
 fn a_list_at_an_old_revision_finds_the_version_of_each_key() {
-    let mut store = Store::create(disk(), "store", Settings { segment_bytes: 256 << 10, ..settings() }).unwrap();
+    let mut store = Store::create(&disk(), "store", Settings { segment_bytes: 256 << 10, ..settings() }).unwrap();
     let key = |number: usize| format!("k{number:05}");
     apply_all(&mut store, (0..67_000).map(|number| put(&key(number), "first")).collect());
     apply(&mut store, delete(&key(0), "l")).unwrap();

@@ -41,9 +41,9 @@ fn entry(index: u64, request: Request) -> Entry {
 }
 
 /// A store with a key that was changed, one that was deleted, and a long one.
-fn small_store() -> Store<SimDisk> {
+fn small_store() -> Store {
     let disk = SimDisk::new(1, SimFaults::default());
-    let mut store = Store::create(disk, "store", Settings::default()).unwrap();
+    let mut store = Store::create(&disk, "store", Settings::default()).unwrap();
     let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest { key: "b".into(), ..Default::default() });
     let requests = [put("a", "1"), put("b", "1"), put("a", "2"), delete, put("c", &"3".repeat(20_000))];
     let entries: Vec<Entry> = (1..).zip(requests).map(|(index, request)| entry(index, request)).collect();
@@ -82,7 +82,7 @@ fn flags(snapshot: &Path, data_dir: PathBuf) -> Restore {
     }
 }
 
-fn open(dir: &Path) -> boot::Opened<OsDisk> {
+fn open(dir: &Path) -> boot::Opened {
     let disk = OsDisk::new(dir).unwrap();
     let identity = boot::identity(&disk).unwrap().expect("the log has an identity");
     let config = Config {
@@ -98,7 +98,7 @@ fn open(dir: &Path) -> boot::Opened<OsDisk> {
         backlog_bytes_max: 1 << 20,
         incarnation: 1,
     };
-    boot::open(disk, identity, Start::Join, config, Settings::default()).unwrap_or_else(|fault| panic!("{fault}"))
+    boot::open(&disk, identity, Start::Join, config, Settings::default()).unwrap_or_else(|fault| panic!("{fault}"))
 }
 
 #[test]

@@ -254,8 +254,11 @@ impl<'a> Requester<'a> {
     /// Refuses to have files replaced that may be the last copy of their writes. Returns whether that is still open.
     fn check_files(&mut self, survey: &Survey, cause: &str) -> Result<bool, StartError> {
         if self.contents.is_none() {
-            self.contents =
-                self.files.map(Contents::read).transpose().map_err(|fault| unreadable(self.config, fault))?;
+            self.contents = self
+                .files
+                .map(|files| Contents::read(files))
+                .transpose()
+                .map_err(|fault| unreadable(self.config, fault))?;
         }
         let Some(contents) = &self.contents else { return Ok(false) };
         let peers: Vec<Card> = survey.lists.iter().filter_map(|(_, list)| list.card.clone()).collect();

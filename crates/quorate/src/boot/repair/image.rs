@@ -12,7 +12,7 @@
 use crate::StartError;
 use crate::boot::peer_ports::PeerPorts;
 use config::Config;
-use disk::{Disk, DiskFile, OsDisk, OsFile};
+use disk::{Disk, DiskFile, OsDisk};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use member::Fault;
 use member::boot::repair::{self, Options, Report};
@@ -22,6 +22,7 @@ use member::log::Identity;
 use net::Dialer;
 use peer::{ImageBody, ImageError, ImageRequest};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use telemetry::logging::throttle::Throttle;
 use tokio::sync::Mutex;
@@ -199,7 +200,7 @@ async fn pause(url: &str, error: &impl std::fmt::Display, warnings: &mut Throttl
     sleep(RETRY_PAUSE).await;
 }
 
-async fn receive(mut body: ImageBody, file: OsFile, step_timeout: Duration) -> Result<(), PeerError> {
+async fn receive(mut body: ImageBody, file: Arc<dyn DiskFile>, step_timeout: Duration) -> Result<(), PeerError> {
     let (total_bytes, mut done_bytes, mut step) = (body.left_bytes(), 0, 0);
     let (mut deadline, mut reports) = (Instant::now() + step_timeout, Throttle::new(LOG_INTERVAL));
     while let Some(piece) = timeout_at(deadline, body.read()).await?? {

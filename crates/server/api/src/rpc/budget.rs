@@ -72,7 +72,7 @@ pub(super) async fn long_range(mut permit: Permit<'_>, request: RangeRequest) ->
 pub(super) async fn measured(
     permit: &mut Permit<'_>,
     request: RangeRequest,
-) -> Result<(LongRange<OsDisk>, Option<Grant>), Status> {
+) -> Result<(LongRange, Option<Grant>), Status> {
     let (handle, mut pieces_bytes) = (permit.handle(), 2 * PIECE_BYTES);
     loop {
         let sorted = handle.view().sorted_bytes(&request);
@@ -109,7 +109,7 @@ pub(super) async fn measured(
 /// A range response that is encoded as the client reads it.
 struct StreamedRange {
     /// `None` while a piece is being encoded, and at the end.
-    range: Option<LongRange<OsDisk>>,
+    range: Option<LongRange>,
     header: Header,
     size_bytes: usize,
     handle: Handle,

@@ -85,7 +85,7 @@ async fn unless_stalled(ready: impl Future<Output = Result<(), Status>>) -> Resu
 }
 
 /// Queues the image in pieces. Returns early if the call has ended.
-fn write(plan: &ImagePlan<disk::OsDisk>, piece_bytes: usize, pieces: &mpsc::Sender<Bytes>) -> Result<(), store::Fault> {
+fn write(plan: &ImagePlan, piece_bytes: usize, pieces: &mpsc::Sender<Bytes>) -> Result<(), store::Fault> {
     let send = |piece| pieces.blocking_send(piece).map_err(|_| io::ErrorKind::BrokenPipe.into());
     match plan.write(&mut |bytes| bytes.chunks(piece_bytes).map(Bytes::copy_from_slice).try_for_each(send)) {
         Ok(()) | Err(WriteError::Sink(_)) => Ok(()),

@@ -13,7 +13,7 @@ use syntax::version;
 use telemetry::metrics::{raise, saturating_i64};
 
 /// Sets them for a scrape.
-pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings, other_histories: usize) {
+pub(crate) fn refresh(status: &Status, view: &View, settings: &Settings, other_histories: usize) {
     let table = &*TABLE;
     let me = settings.member_id.hex();
 

@@ -17,7 +17,7 @@ use store::Refusal;
 use store::auth::Caller;
 use tokio::sync::{mpsc, oneshot};
 
-type View = store::View<disk::OsDisk>;
+type View = store::View;
 
 /// Responses are sent after at most this many inputs, even if more are queued.
 const INPUTS_PER_ROUND: usize = 1_024;
@@ -35,7 +35,7 @@ struct Stream {
 
 /// Hub, its queue, and the response channel of each stream.
 pub(super) struct HubWorker {
-    pub hub: Hub<disk::OsDisk>,
+    pub hub: Hub,
     pub queue: HubReceiver,
     streams: HashMap<StreamId, Stream>,
     /// The streams that may hold Views for long responses.

@@ -32,7 +32,7 @@ use store::{Event, Events, Refusal};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
-type View = store::View<OsDisk>;
+type View = store::View;
 
 /// The longest time for which the events of a batched stream wait in the queue.
 const BATCH_PAUSE: Duration = Duration::from_millis(25);
@@ -180,7 +180,7 @@ struct LockedQueue<'a> {
     published: &'a ArcSwap<View>,
 }
 
-impl Publisher<OsDisk> for LockedQueue<'_> {
+impl Publisher for LockedQueue<'_> {
     type Error = Infallible;
 
     fn notify_hub(&mut self, view: &View, changes: Option<Vec<Events>>) -> Result<(), Infallible> {

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-type View = store::View<OsDisk>;
+type View = store::View;
 
 /// A stream that is not read for this long loses its Views if it needs compacted events.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ pub struct StreamViews(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     /// One for each long response that is not sent completely, in order.
-    sources: VecDeque<Source<OsDisk>>,
+    sources: VecDeque<Source>,
     /// When the client last read, or the first of the sources was added.
     last_read: Option<Instant>,
     /// The sources were dropped, so the stream cannot continue.
@@ -36,7 +36,7 @@ impl StreamViews {
     }
 
     /// Adds the source of the next long response.
-    pub(super) fn push(&self, source: Source<OsDisk>) {
+    pub(super) fn push(&self, source: Source) {
         let mut state = self.lock();
         if state.sources.is_empty() {
             state.last_read = Some(Instant::now());

@@ -17,8 +17,8 @@ const SCRUB_STEP_BYTES: u64 = 256 << 10;
 const SCRUB_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Runs until Store stops.
-pub fn drive(jobs: &Receiver<IndexWriter<OsDisk>>, disk: &OsDisk, view: &ArcSwap<View<OsDisk>>, fatal: &Fatal) {
-    let mut writer: Option<IndexWriter<OsDisk>> = None;
+pub fn drive(jobs: &Receiver<IndexWriter>, disk: &OsDisk, view: &ArcSwap<View>, fatal: &Fatal) {
+    let mut writer: Option<IndexWriter> = None;
     let (mut scrub, mut scrub_due) = (None, Instant::now());
     loop {
         let pause = if writer.is_some() { Duration::ZERO } else { scrub_due.saturating_duration_since(Instant::now()) };
@@ -44,11 +44,7 @@ pub fn drive(jobs: &Receiver<IndexWriter<OsDisk>>, disk: &OsDisk, view: &ArcSwap
 }
 
 /// Continues the scrub, or begins one. Returns the pause before the next step.
-fn step_scrub(
-    scrub: &mut Option<Scrub<OsDisk>>,
-    disk: &OsDisk,
-    view: &ArcSwap<View<OsDisk>>,
-) -> Result<Duration, Fault> {
+fn step_scrub(scrub: &mut Option<Scrub>, disk: &OsDisk, view: &ArcSwap<View>) -> Result<Duration, Fault> {
     if let Some(bytes) = scrub.as_mut().map(|scrub| scrub.step(disk, SCRUB_STEP_BYTES)).transpose()?.flatten() {
         return Ok(Duration::from_secs_f64(bytes as f64 / SCRUB_BYTES_PER_SECOND));
     }

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use store::{LeaseChange, LeaseId};
 use tokio::sync::oneshot;
 
-type View = store::View<disk::OsDisk>;
+type View = store::View;
 
 /// An input for the lease driver.
 pub enum KeeperInput {

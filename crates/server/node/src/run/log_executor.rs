@@ -81,8 +81,8 @@ impl Queue for LogQueue {
 }
 
 /// Queues jobs for Log and runs them.
-pub struct LogExecutor<D: Disk = OsDisk> {
-    combiner: Combiner<LogQueue, Log<D>>,
+pub struct LogExecutor {
+    combiner: Combiner<LogQueue, Log>,
     inbox: Arc<Inbox>,
     fatal: Fatal,
     min_idle: Duration,
@@ -93,9 +93,9 @@ pub struct LogExecutor<D: Disk = OsDisk> {
 }
 
 /// Ownership of Log, released on drop. A panic of the owner closes the executor.
-struct Owner<'a, D: Disk>(&'a LogExecutor<D>);
+struct Owner<'a>(&'a LogExecutor);
 
-impl<D: Disk> Drop for Owner<'_, D> {
+impl Drop for Owner<'_> {
     fn drop(&mut self) {
         let mut queue = self.0.combiner.lock();
         queue.idle_since = Some(Instant::now());
@@ -106,9 +106,9 @@ impl<D: Disk> Drop for Owner<'_, D> {
     }
 }
 
-impl<D: Disk> LogExecutor<D> {
+impl LogExecutor {
     /// An executor that reports durable positions to `inbox`.
-    pub fn new(log: Log<D>, inbox: Arc<Inbox>, fatal: Fatal) -> LogExecutor<D> {
+    pub fn new(log: Log, inbox: Arc<Inbox>, fatal: Fatal) -> LogExecutor {
         LogExecutor {
             combiner: Combiner::new(Some(log)),
             inbox,
@@ -145,14 +145,14 @@ impl<D: Disk> LogExecutor<D> {
     /// This blocks on the disk. The caller must hold no lock, own no component, and have no urgent work.
     pub fn write_after<R>(&self, work: impl FnOnce() -> R) -> R {
         /// Resets `INLINE` and releases Log, even if `work` panics.
-        struct Scope<'a, D: Disk>(&'a LogExecutor<D>);
-        impl<'a, D: Disk> Scope<'a, D> {
-            fn take_owner(&self) -> Option<Owner<'a, D>> {
+        struct Scope<'a>(&'a LogExecutor);
+        impl<'a> Scope<'a> {
+            fn take_owner(&self) -> Option<Owner<'a>> {
                 let acquired = INLINE.replace(Inline::Forbidden) == Inline::Acquired(self.0.address());
                 acquired.then(|| Owner(self.0))
             }
         }
-        impl<D: Disk> Drop for Scope<'_, D> {
+        impl Drop for Scope<'_> {
             fn drop(&mut self) {
                 drop(self.take_owner());
             }
@@ -207,7 +207,7 @@ impl<D: Disk> LogExecutor<D> {
 
     /// Waits for jobs, acquires Log and fills `batch`. Also returns what may be deleted after the write. Returns `None`
     /// at shutdown.
-    fn wait(&self, batch: &mut Vec<Append>) -> Option<(Owner<'_, D>, Option<Release>)> {
+    fn wait(&self, batch: &mut Vec<Append>) -> Option<(Owner<'_>, Option<Release>)> {
         let mut queue = self.combiner.wait_for_work()?;
         let (mut bytes, mut release) = (0, None);
         while bytes < limits::LOG_BATCH_BYTES_MAX
@@ -223,7 +223,7 @@ impl<D: Disk> LogExecutor<D> {
     }
 
     /// Writes one batch of small appends from the front of the queue.
-    fn write_inline(&self, owner: Owner<'_, D>) {
+    fn write_inline(&self, owner: Owner<'_>) {
         let mut batch = Vec::new();
         let mut queue = self.combiner.lock();
         while let Some(job) = queue.jobs.pop_front_if(|job| job.is_small() && batch.len() < INLINE_APPENDS_MAX) {
@@ -277,7 +277,7 @@ impl<D: Disk> LogExecutor<D> {
     }
 
     /// The caller must own Log.
-    fn with_log<R>(&self, act: impl FnOnce(&mut Log<D>) -> R) -> R {
+    fn with_log<R>(&self, act: impl FnOnce(&mut Log) -> R) -> R {
         let _panics = os::threads::PanicGuard;
         act(self.combiner.component().as_mut().expect("Log is not closed while it has an owner"))
     }

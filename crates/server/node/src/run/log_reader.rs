@@ -8,7 +8,7 @@ use raft::Fetch;
 use std::sync::mpsc::Receiver;
 
 /// Executes fetches until Core is dropped. Raft has at most one fetch outstanding for each peer.
-pub fn drive(mut reader: LogReader<OsDisk>, fetches: &Receiver<Fetch>, inbox: &Inbox) {
+pub fn drive(mut reader: LogReader, fetches: &Receiver<Fetch>, inbox: &Inbox) {
     for fetch in fetches {
         let read = reader.read(&fetch);
         if !read.as_ref().is_ok_and(|entries| !entries.is_empty()) {

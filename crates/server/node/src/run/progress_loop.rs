@@ -29,7 +29,7 @@ const DOUBT_INTERVAL: Duration = Duration::from_millis(50);
 pub struct Context {
     pub identity: Identity,
     pub disk: OsDisk,
-    pub view: Arc<ArcSwap<View<OsDisk>>>,
+    pub view: Arc<ArcSwap<View>>,
     pub status: Arc<ArcSwap<Status>>,
     pub fatal: Fatal,
     /// See [`Settings::possible_loss`](crate::Settings::possible_loss).

@@ -24,7 +24,7 @@ struct Task {
 }
 
 impl Task {
-    fn new(store: &Store<OsDisk>) -> Task {
+    fn new(store: &Store) -> Task {
         Task { started: Instant::now(), before: store.stats(), waiters: Vec::new() }
     }
 
@@ -52,7 +52,7 @@ pub struct Reclaim {
 impl Reclaim {
     /// Resumes a compaction that the previous process did not finish. If Store does not have it yet, the write-ahead
     /// log repeats it.
-    pub fn new(disk: OsDisk, store: &Store<OsDisk>) -> Reclaim {
+    pub fn new(disk: OsDisk, store: &Store) -> Reclaim {
         let mut compactions = VecDeque::new();
         if read_marker(&disk).is_ok_and(|revision| revision == store.compacted()) {
             tracing::info!(scheduled_compact_revision = store.compacted(), "resume scheduled compaction");
@@ -62,7 +62,7 @@ impl Reclaim {
     }
 
     /// Records the compaction that Store has just applied.
-    pub fn begin_compaction(&mut self, store: &Store<OsDisk>) {
+    pub fn begin_compaction(&mut self, store: &Store) {
         let revision = store.compacted();
         let _ = write_marker(&self.disk, revision);
         let is_full = self.compactions.len() == COMPACTIONS_MAX;
@@ -81,7 +81,7 @@ impl Reclaim {
     }
 
     /// Records a request for a defragmentation, and notifies `waiter` at its end.
-    pub fn begin_defragmentation(&mut self, store: &Store<OsDisk>, waiter: oneshot::Sender<()>) {
+    pub fn begin_defragmentation(&mut self, store: &Store, waiter: oneshot::Sender<()>) {
         let task = self.defragmentation.get_or_insert_with(|| {
             let task = Task::new(store);
             crate::metrics::disk::defragmenting();
@@ -106,7 +106,7 @@ impl Reclaim {
     }
 
     /// Reports the compactions that have finished. The current sizes must be published.
-    pub fn finish_compactions(&mut self, store: &Store<OsDisk>) {
+    pub fn finish_compactions(&mut self, store: &Store) {
         while let Some(finished) = self.compactions.front().and_then(|(first, _)| store.finished_compaction(*first))
             && let Some((revision, task)) = self.compactions.pop_front()
         {
@@ -133,7 +133,7 @@ impl Reclaim {
     }
 
     /// Reports a defragmentation that has finished. The current sizes must be published.
-    pub fn finish_defragmentation(&mut self, store: &Store<OsDisk>) {
+    pub fn finish_defragmentation(&mut self, store: &Store) {
         let Some(task) = self.defragmentation.take_if(|_| !store.is_defragmenting()) else { return };
         let after = store.stats();
         let change = |size: fn(&Stats) -> u64| size(&after).cast_signed() - size(&task.before).cast_signed();

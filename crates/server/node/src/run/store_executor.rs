@@ -10,7 +10,7 @@ use super::deferred_commits::DeferredCommits;
 use super::fail::Fatal;
 use super::inbox::Inbox;
 use super::store_worker::{FLUSH_EVERY, StoreJob, Worker};
-use disk::{DiskFile, OsDisk, OsFile};
+use disk::{DiskFile, OsDisk};
 use member::core::Input;
 use member::store_driver::Sync;
 use member::{boot, limits};
@@ -167,7 +167,7 @@ impl StoreExecutor {
 }
 
 /// The sync thread: syncs the revision log, so that applying entries does not wait for it. Exits when Store stops.
-pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreExecutor) {
+pub fn drive_syncs(jobs: &Receiver<Sync>, executor: &StoreExecutor) {
     while let Ok(job) = jobs.recv()
         && !executor.fatal.is_halted()
     {
@@ -184,7 +184,7 @@ pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreExecutor) {
 
 /// The sweep thread: reads and copies records after a compaction, so that applying entries does not wait for it. Exits
 /// when Store stops.
-pub fn drive_sweeps(steps: &Receiver<SweepStep<OsDisk>>, executor: &StoreExecutor) {
+pub fn drive_sweeps(steps: &Receiver<SweepStep>, executor: &StoreExecutor) {
     while let Ok(mut step) = steps.recv()
         && !executor.fatal.is_halted()
     {

@@ -12,7 +12,7 @@ use crate::metrics::Counted;
 use crate::repairs::{self, Repair};
 use arc_swap::ArcSwap;
 use auth::Tokens;
-use disk::{OsDisk, OsFile};
+use disk::OsDisk;
 use member::boot::Kept;
 use member::core::{Apply, Input, Status};
 use member::corruption::Adoption;
@@ -31,9 +31,9 @@ pub enum StoreJob {
     /// Committed entries or a snapshot from Core.
     Apply(Apply),
     /// A sync of the revision log has completed.
-    Synced(Sync<OsFile>),
+    Synced(Sync),
     /// A step of a sweep has run for this long.
-    Swept(Box<SweepStep<OsDisk>>, Duration),
+    Swept(Box<SweepStep>, Duration),
     /// Adopt the hash chain of another member.
     Adopt(Adoption),
     /// Reclaim as much disk space as possible, then notify the sender.
@@ -54,7 +54,7 @@ enum Load {
 /// The dependencies and settings of the worker.
 pub struct Context {
     pub disk: OsDisk,
-    pub view: Arc<ArcSwap<View<OsDisk>>>,
+    pub view: Arc<ArcSwap<View>>,
     pub status: Arc<ArcSwap<Status>>,
     pub waiters: Arc<AllWaiters>,
     pub hub: HubQueue,
@@ -64,9 +64,9 @@ pub struct Context {
     pub fatal: Fatal,
     pub tokens: Arc<Tokens>,
     pub certificates: Arc<tls::Register>,
-    pub syncs: Sender<Sync<OsFile>>,
-    pub sweeps: Sender<SweepStep<OsDisk>>,
-    pub indexes: Sender<IndexWriter<OsDisk>>,
+    pub syncs: Sender<Sync>,
+    pub sweeps: Sender<SweepStep>,
+    pub indexes: Sender<IndexWriter>,
     /// The threshold for logging a slow apply (`--warning-apply-duration`).
     pub slow_threshold: Duration,
     /// See [`Settings::possible_loss`](crate::Settings::possible_loss).
@@ -82,7 +82,7 @@ pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_INTERVAL_M
 
 /// Store and its context. The executor ensures that only one thread at a time runs it.
 pub struct Worker {
-    driver: StoreDriver<OsDisk>,
+    driver: StoreDriver,
     context: Context,
     reclaim: Reclaim,
     /// Whether the current job has changed users or roles.
@@ -98,7 +98,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    pub fn new(mut driver: StoreDriver<OsDisk>, context: Context) -> Worker {
+    pub fn new(mut driver: StoreDriver, context: Context) -> Worker {
         let full = context.fatal.clone();
         driver.store_mut().wait_when_full(Box::new(move |fault| full.wait(LogKind::Revisions, fault.io_error())));
         let reclaim = Reclaim::new(context.disk.clone(), driver.store());
@@ -265,7 +265,7 @@ impl Worker {
         }
     }
 
-    fn finish_sweep(&mut self, step: SweepStep<OsDisk>, ran: Duration) -> Result<(), Fault> {
+    fn finish_sweep(&mut self, step: SweepStep, ran: Duration) -> Result<(), Fault> {
         let started = Instant::now();
         if let Some(view) = self.driver.finish_sweep(step, &self.context.view.load_full())? {
             self.context.view.store(Arc::new(view));
@@ -335,7 +335,7 @@ impl Worker {
 impl Context {
     /// Logs how the users and roles of `next` differ from the published ones, and enforces new revocations. Then calls
     /// `publish`.
-    fn report_auth(&self, next: View<OsDisk>, publish: impl FnOnce(View<OsDisk>)) {
+    fn report_auth(&self, next: View, publish: impl FnOnce(View)) {
         let published = self.view.load();
         let (before, after) = (published.auth(), next.auth());
         let has_changed = before.revision() != after.revision() || before.is_enabled() != after.is_enabled();
@@ -358,7 +358,7 @@ impl Context {
         }
     }
 
-    fn execute(&self, effect: Effect<OsDisk>) {
+    fn execute(&self, effect: Effect) {
         match effect {
             Effect::Auth(changes) => self.tokens.apply(&changes),
             Effect::Publish(view, events) => {
@@ -425,7 +425,7 @@ mod tests {
     use store::Store;
 
     fn worker(disk: &OsDisk, settings: store::Settings) -> Worker {
-        let store = Store::create(disk.clone(), boot::dirs::STORE, settings).unwrap();
+        let store = Store::create(disk, boot::dirs::STORE, settings).unwrap();
         let context = Context {
             disk: disk.clone(),
             view: Arc::new(ArcSwap::from_pointee(store.view())),

@@ -243,7 +243,7 @@ impl Local for LocalMember {
 /// An incoming snapshot. The file gets its final name only when it is complete and durable.
 struct SnapshotFile {
     disk: OsDisk,
-    file: disk::OsFile,
+    file: Arc<dyn DiskFile>,
     part: String,
     index: Index,
     received: Arc<Mutex<ReceivedSnapshots>>,
@@ -303,7 +303,7 @@ mod tests {
 
     /// A member that has applied three entries.
     fn local(disk: &OsDisk) -> LocalMember {
-        let mut store = store::Store::create(disk.clone(), boot::dirs::STORE, store::Settings::default()).unwrap();
+        let mut store = store::Store::create(disk, boot::dirs::STORE, store::Settings::default()).unwrap();
         let entry = |index| store::Entry {
             index: Index(index),
             term: Term(1),
@@ -312,7 +312,7 @@ mod tests {
         };
         store.apply(&[1, 2, 3].map(entry), &|_| true).unwrap();
         let identity = member::log::Identity { cluster_id: 1, member_id: MemberId(2) };
-        let log = member::log::Log::create(disk.clone(), boot::dirs::LOG, identity, 1 << 20).unwrap();
+        let log = member::log::Log::create(disk, boot::dirs::LOG, identity, 1 << 20).unwrap();
         let inbox: Arc<Inbox> = Arc::default();
         LocalMember {
             log: Arc::new(LogExecutor::new(log, inbox.clone(), Fatal::default())),

@@ -163,7 +163,7 @@ impl Wiring {
     /// Starts the store, sync and index threads. `committed` is the recovered commit index.
     pub fn start_store(
         &self,
-        store: Store<OsDisk>,
+        store: Store,
         committed: Index,
         hub: &HubQueue,
         keeper: &Sender<KeeperInput>,
@@ -227,7 +227,7 @@ impl Wiring {
     }
 
     /// Starts the log thread.
-    pub fn start_log(&self, log: Log<OsDisk>) -> io::Result<Arc<LogExecutor>> {
+    pub fn start_log(&self, log: Log) -> io::Result<Arc<LogExecutor>> {
         let executor = Arc::new(LogExecutor::new(log, self.inbox.clone(), self.fatal.clone()));
         let for_log = executor.clone();
         self.spawn_writer("log", move || for_log.drive())?;
@@ -308,7 +308,7 @@ impl Wiring {
     /// Opens the inbox and starts the core thread and the log's reader.
     pub fn start_core(&self, core: Core, queues: &Queues, peers: Peers) -> io::Result<()> {
         let (log_reader, fetches) = mpsc::channel();
-        let (reader, inbox) = (LogReader::new(self.disk.clone(), member::boot::dirs::LOG), self.inbox.clone());
+        let (reader, inbox) = (LogReader::new(&self.disk, member::boot::dirs::LOG), self.inbox.clone());
         let downstream = core_loop::Downstream {
             log_reader,
             fatal: self.fatal.clone(),

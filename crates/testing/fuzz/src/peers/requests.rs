@@ -146,7 +146,7 @@ mod tests {
         let (responses, received) = replay("etcd-3.5.1-connection-raft-snapshot-1").await;
         assert!(responses.starts_with(b"HTTP/1.1 204"), "{}", String::from_utf8_lossy(&responses));
         let (metadata, image) = &received.snapshots[0];
-        store::snapshot::check(image.as_slice(), metadata).expect("an image of etcd 3.5.1");
+        store::snapshot::check(&image.as_slice(), metadata).expect("an image of etcd 3.5.1");
         assert_eq!((received.snapshots.len(), received.messages.len()), (1, 1));
 
         let (responses, received) = replay("ours-connection-raft-1").await;

@@ -10,7 +10,7 @@ use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use store::{Header, View};
 
 /// Compares the revisions, key hashes, leases, rosters and alarms of all members.
-pub fn check(views: &[View<SimDisk>]) {
+pub fn check(views: &[View]) {
     let first = views.first().expect("a cluster has members");
     let hash = first.hash_kv(0).expect("a healthy disk is readable");
     for view in views {
@@ -24,7 +24,7 @@ pub fn check(views: &[View<SimDisk>]) {
 }
 
 /// Checks that each member's current state equals the model.
-pub fn with_model(views: &[View<SimDisk>], model: &Model) {
+pub fn with_model(views: &[View], model: &Model) {
     for view in views {
         assert!(compare_if_readable(view, model), "the current revision is readable");
     }
@@ -43,7 +43,7 @@ fn compare_held(held: &Held, index: Index, model: &Model) {
 }
 
 /// Compares a member's state with the model. Returns false if its keys cannot be read.
-pub fn compare_if_readable(view: &View<SimDisk>, model: &Model) -> bool {
+pub fn compare_if_readable(view: &View, model: &Model) -> bool {
     let everything =
         RangeRequest { key: (&b"\0"[..]).into(), range_end: (&b"\0"[..]).into(), ..RangeRequest::default() };
     let expected = model.range(&everything).expect("the current revision is readable");

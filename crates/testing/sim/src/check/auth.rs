@@ -53,7 +53,7 @@ impl Observations {
     }
 
     /// Records the users and roles of a member.
-    pub fn holds(&mut self, view: &View<SimDisk>) {
+    pub fn holds(&mut self, view: &View) {
         self.add(view.applied(), Observation::State(accounts_of(view.auth())));
     }
 }

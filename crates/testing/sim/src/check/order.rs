@@ -22,7 +22,7 @@ pub struct Visible {
 /// # Panics
 /// If a client could not yet read its write or renew its new lease, or if Core already knows that the batch is applied.
 /// Core could then report the unanswered requests as superseded, and they would be applied twice.
-pub fn responds(view: &View<SimDisk>, visible: &Visible, outcomes: &[(u64, Result<Reply, Refusal>)]) {
+pub fn responds(view: &View, visible: &Visible, outcomes: &[(u64, Result<Reply, Refusal>)]) {
     let index = view.applied();
     assert_eq!(visible.published, index, "a response is sent before its View is published");
     assert!(visible.reported < index, "index {index} is reported to Core before its responses are sent");

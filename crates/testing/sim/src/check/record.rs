@@ -192,7 +192,7 @@ pub struct Held {
 
 impl Held {
     /// Returns those of a View.
-    pub fn of(view: &View<SimDisk>) -> Held {
+    pub fn of(view: &View) -> Held {
         Held {
             leases: view.leases().map(|(id, lease)| (id, lease.ttl_seconds())).collect(),
             alarms: view.alarms().iter().map(|alarm| (alarm.kind.0, alarm.member)).collect(),
@@ -298,7 +298,7 @@ impl Record {
     }
 
     /// Records the leases, alarms, users and roles of a member.
-    pub fn holds(&mut self, view: &View<SimDisk>) {
+    pub fn holds(&mut self, view: &View) {
         self.held.entry(view.applied()).or_default().push(Held::of(view));
         self.auth.holds(view);
     }

@@ -220,7 +220,7 @@ impl World {
             };
             let (disk, machine) = (restored.to_disk(), &mut self.state.machines[at]);
             let cluster = RestoredCluster { members, index: Index(count as u64), term: Term(1), ..Default::default() };
-            boot::restore(&disk, identity, &image[..], &cluster, machine.flags.store_settings(identity))
+            boot::restore(&disk, identity, &image, &cluster, machine.flags.store_settings(identity))
                 .expect("a whole image is restored on an empty disk");
             restored.read_from(&disk);
             (machine.restored, machine.earlier) = (Arc::new(restored), Arc::new(machine.directory.clone()));

@@ -25,9 +25,9 @@ pub struct Process {
     pub identity: Identity,
     pub disk: SimDisk,
     pub core: Core,
-    log: Log<SimDisk>,
-    store: Store<SimDisk>,
-    pub view: View<SimDisk>,
+    log: Log,
+    store: Store,
+    pub view: View,
     history: AtStart,
     /// The last contents of `member/lineage`.
     saved: Option<Lineage>,
@@ -61,7 +61,7 @@ pub struct Awaited {
 }
 
 impl Process {
-    pub fn new(machine: usize, disk: SimDisk, opened: Opened<SimDisk>, incarnation: u64) -> Process {
+    pub fn new(machine: usize, disk: SimDisk, opened: Opened, incarnation: u64) -> Process {
         let Opened { core, log, store, identity, history, .. } = opened;
         Process {
             machine,

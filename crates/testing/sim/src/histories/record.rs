@@ -61,7 +61,7 @@ impl Record {
         self.owed.insert(write);
     }
 
-    pub fn check_result(&mut self, trail: &Trail, view: &View<SimDisk>) {
+    pub fn check_result(&mut self, trail: &Trail, view: &View) {
         let members = view.roster().members().map(|it| hash_of((it.id, it.is_learner, it.has_run())));
         let leases = view.leases().map(|(id, lease)| hash_of((id, lease.ttl_seconds())));
         let sum = members.chain(leases).fold(0, u64::wrapping_add);

@@ -142,7 +142,7 @@ impl World {
         if flags.joins || derived.cluster_id == own.cluster_id || !self.may_change_list(at) {
             return Ok(false);
         }
-        let roster = boot::roster(Overlay::new(disk.clone()), flags.store_settings(own)).unwrap_or_default();
+        let roster = boot::roster(&Overlay::new(disk), flags.store_settings(own)).unwrap_or_default();
         Ok(rejoin::is_outgrown(&roster, &listed) && rejoin::abandon_bootstrap(disk, own.member_id)?.is_some())
     }
 
@@ -369,8 +369,7 @@ impl World {
         let timing = Timing { tick, election_ticks: flags.election_ticks(), request_timeout: 10 * tick };
         let mut config = Config::new(identity.member_id, seed, incarnation, timing, if keeps_log { 5_000 } else { 1 });
         config.bounds.retained_bytes = 0;
-        let opened =
-            boot::open_sized(disk.clone(), identity, start, config, flags.store_settings(identity), SEGMENT_BYTES)?;
+        let opened = boot::open_sized(disk, identity, start, config, flags.store_settings(identity), SEGMENT_BYTES)?;
         self.follow_start(at, disk, &opened)?;
         let mut process = Process::new(at, disk.clone(), opened, incarnation);
         let is_strict = flags.is_strict && !self.has_mutant(Mutant::IgnoresStrictStart);
@@ -385,10 +384,10 @@ impl World {
     }
 
     /// Adds the entries to the trail that a repair or a forced start has applied.
-    fn follow_start(&mut self, at: usize, disk: &SimDisk, opened: &Opened<SimDisk>) -> Result<(), Fault> {
+    fn follow_start(&mut self, at: usize, disk: &SimDisk, opened: &Opened) -> Result<(), Fault> {
         let (view, trail) = (opened.store.view(), &mut self.state.machines[at].directory.trail);
         if view.applied() > trail.end() {
-            let (_, recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
+            let (_, recovered) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
             let applied = recovered.entries.iter().filter(|entry| entry.index <= view.applied());
             applied.for_each(|entry| {
                 trail.push(entry.index, entry.term, entry.kind == raft::EntryKind::Normal, &entry.data)

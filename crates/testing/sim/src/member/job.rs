@@ -1,6 +1,5 @@
 //! The jobs of a simulated Store, and their results for the checkers.
 
-use disk::SimFile;
 use member::core::Apply;
 use member::ids::Index;
 use member::store_driver::Sync;
@@ -13,7 +12,7 @@ pub enum Job {
     /// Work from Core to apply.
     Apply(Apply),
     /// This much of the revision log is durable.
-    Synced(Sync<SimFile>),
+    Synced(Sync),
 }
 
 /// The results of one job, for the checkers.

@@ -29,7 +29,7 @@ pub struct Leases {
 
 impl Leases {
     /// Creates the driver of a member that has just started.
-    pub fn new(view: &View<SimDisk>, now: Micros, checkpoint_ms: Option<Millis>, mutant: Option<Mutant>) -> Leases {
+    pub fn new(view: &View, now: Micros, checkpoint_ms: Option<Millis>, mutant: Option<Mutant>) -> Leases {
         let mut driver = LeaseDriver::new(checkpoint_ms, REQUEST_TIMEOUT / 1_000);
         driver.reset(leases_of(view), now / 1_000);
         Leases { driver, clock: Clock::new(now / 1_000), renewed: Vec::new(), rejected: Vec::new(), mutant }
@@ -50,13 +50,13 @@ impl Leases {
     }
 
     /// Resets the driver after Store was replaced.
-    pub fn reset(&mut self, view: &View<SimDisk>, now: Micros) {
+    pub fn reset(&mut self, view: &View, now: Micros) {
         let now = self.time(now);
         self.driver.reset(leases_of(view), now);
     }
 
     /// Sets the term in which this member is the leader, or `None` if it is not.
-    pub fn leads(&mut self, term: Option<Term>, mut extend: Millis, view: &View<SimDisk>, now: Micros) {
+    pub fn leads(&mut self, term: Option<Term>, mut extend: Millis, view: &View, now: Micros) {
         let now = self.time(now);
         match self.mutant {
             Some(Mutant::DeposedLeaderRevokes) if term.is_none() => return,

@@ -227,7 +227,7 @@ pub(super) fn flip_bit(entry: &mut Entry) -> bool {
 /// Mutates the write-ahead log that a repair has left on `disk`.
 pub fn mutate_repair(disk: &SimDisk, tuning: Tuning) {
     let Some(mutant @ (Mutant::RepairForgetsVote | Mutant::RepairDropsEntries)) = tuning.mutant else { return };
-    let Ok((mut log, recovered)) = Log::open(disk.clone(), dirs::LOG, tuning.log_segment_bytes) else { return };
+    let Ok((mut log, recovered)) = Log::open(disk, dirs::LOG, tuning.log_segment_bytes) else { return };
     let mut append = Append {
         mark: Default::default(),
         entries: Vec::new(),
@@ -238,7 +238,7 @@ pub fn mutate_repair(disk: &SimDisk, tuning: Tuning) {
     };
     if mutant == Mutant::RepairForgetsVote {
         append.hard_state = Some(HardState { vote: MemberId::NONE, ..recovered.hard_state });
-    } else if let Ok(store) = Store::open(disk.clone(), dirs::STORE, tuning.store_settings(recovered.identity)) {
+    } else if let Ok(store) = Store::open(disk, dirs::STORE, tuning.store_settings(recovered.identity)) {
         let (index, term) = store.applied();
         append.snapshot = Some(SnapshotMeta { index, term, conf_state: Default::default() });
     }

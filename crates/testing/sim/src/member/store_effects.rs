@@ -97,7 +97,7 @@ impl Member {
     }
 
     /// Returns the next effect of the last job, after any mutation.
-    pub fn next_effect(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
+    pub fn next_effect(&mut self) -> Result<Option<Effect>, Fault> {
         let Some(mut effect) = self.next_reordered()? else { return Ok(None) };
         match &mut effect {
             Effect::Publish(_, events) => self.mutate_events(events),
@@ -118,7 +118,7 @@ impl Member {
     }
 
     /// Returns the driver's next effect. Some mutants swap it with the one that follows.
-    fn next_reordered(&mut self) -> Result<Option<Effect<SimDisk>>, Fault> {
+    fn next_reordered(&mut self) -> Result<Option<Effect>, Fault> {
         if let Some(effect) = self.swapped.take() {
             return Ok(Some(effect));
         }
@@ -136,7 +136,7 @@ impl Member {
     }
 
     /// Executes an effect. The world sends the responses and records the changes of tokens.
-    pub fn execute(&mut self, effect: Effect<SimDisk>, now: Micros) -> Result<(), Fault> {
+    pub fn execute(&mut self, effect: Effect, now: Micros) -> Result<(), Fault> {
         match effect {
             Effect::Publish(view, events) => publish(self, view, Some(events))?,
             Effect::Replace(view) if self.has_mutant(Mutant::RestoreUnpublished) => self.notify_hub(&view, None)?,
@@ -160,7 +160,7 @@ impl Member {
     }
 
     /// Passes a View to Hub. A quarter of the Views go without events, which simulates an overflow of Hub's queue.
-    fn send_events(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
+    fn send_events(&mut self, view: View, events: &AppliedEvents) -> Result<(), Fault> {
         if view.applied().0 / 16 % 4 == 3 {
             self.hub.refresh(view);
         } else {
@@ -226,10 +226,10 @@ impl Member {
     }
 }
 
-impl Publisher<SimDisk> for Member {
+impl Publisher for Member {
     type Error = Fault;
 
-    fn notify_hub(&mut self, view: &View<SimDisk>, events: Option<AppliedEvents>) -> Result<(), Fault> {
+    fn notify_hub(&mut self, view: &View, events: Option<AppliedEvents>) -> Result<(), Fault> {
         self.hub_notified = view.applied();
         match events {
             Some(events) if self.has_mutant(Mutant::NotifiesHubLate) => {
@@ -244,7 +244,7 @@ impl Publisher<SimDisk> for Member {
         Ok(())
     }
 
-    fn show_to_readers(&mut self, view: View<SimDisk>) {
+    fn show_to_readers(&mut self, view: View) {
         let index = view.applied();
         guarantee(index == self.hub_notified, format_args!("readers see the View at {index} before Hub is notified"));
         let before = std::mem::replace(&mut self.before, view.clone());

@@ -38,7 +38,7 @@ impl World {
     }
 
     /// Draws the caller of a request, and replaces some requests with those of the Auth service.
-    pub(super) fn draw_caller(&mut self, view: &View<SimDisk>, request: &mut Request, leases: &[i64]) -> Caller {
+    pub(super) fn draw_caller(&mut self, view: &View, request: &mut Request, leases: &[i64]) -> Caller {
         let Some(percent) = self.auth_percent else { return Caller::default() };
         let (rng, revision) = (&mut self.rngs.auth, view.auth().revision());
         let mut caller = auth::caller(rng, revision);
@@ -60,7 +60,7 @@ impl World {
     }
 
     /// Decides about a request from a View, and records the decision.
-    pub(super) fn permits(&mut self, view: &View<SimDisk>, caller: &Caller, request: LocalRequest) -> bool {
+    pub(super) fn permits(&mut self, view: &View, caller: &Caller, request: LocalRequest) -> bool {
         let decision = self.decide(view, caller, &request);
         if self.auth_percent.is_some() || decision.is_err() {
             let index = view.applied();
@@ -72,7 +72,7 @@ impl World {
         decision.is_ok()
     }
 
-    fn decide(&self, view: &View<SimDisk>, caller: &Caller, request: &LocalRequest) -> Result<(), Refusal> {
+    fn decide(&self, view: &View, caller: &Caller, request: &LocalRequest) -> Result<(), Refusal> {
         let operation = match request {
             LocalRequest::Read(key, end) if end == "\0" && self.tuning.mutant == Some(Mutant::ChecksFirstKeyOnly) => {
                 Operation::Read { key, range_end: b"" }
@@ -90,7 +90,7 @@ impl World {
     }
 
     /// Draws the caller of a new watch. Returns it, and the caller that Hub is given; they differ only for a mutant.
-    pub(super) fn draw_watch_caller(&mut self, view: &View<SimDisk>, read: &LocalRequest) -> (Caller, Caller) {
+    pub(super) fn draw_watch_caller(&mut self, view: &View, read: &LocalRequest) -> (Caller, Caller) {
         if self.auth_percent.is_none() {
             return Default::default();
         }
@@ -104,7 +104,7 @@ impl World {
 
     /// Records the users and roles of a View that is about to be published, and the changes reported for the entries
     /// after index `after`.
-    pub(super) fn observe_batch(&mut self, view: &View<SimDisk>, after: Index, changes: Vec<AuthChange>) {
+    pub(super) fn observe_batch(&mut self, view: &View, after: Index, changes: Vec<AuthChange>) {
         if !changes.is_empty() {
             self.record.auth.holds(view);
         }
@@ -114,7 +114,7 @@ impl World {
     }
 
     /// Records the state of an installed snapshot.
-    pub(super) fn observe_snapshot(&mut self, slot: usize, view: &View<SimDisk>) {
+    pub(super) fn observe_snapshot(&mut self, slot: usize, view: &View) {
         self.record.holds(view);
         for watcher in self.watchers.iter_mut().filter(|watcher| watcher.at.is_some_and(|(at, _)| at == slot)) {
             // The member cannot know the permissions at the indexes that it has skipped.

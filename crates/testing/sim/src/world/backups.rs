@@ -42,7 +42,7 @@ impl World {
         for slot in &self.slots {
             let identity = Identity { member_id: slot.id, cluster_id: CLUSTER };
             let settings = Settings { member_id: slot.id, cluster_id: CLUSTER, ..Settings::default() };
-            let restored = boot::restore(&slot.disk, identity, &backup.image[..], &beginning, settings);
+            let restored = boot::restore(&slot.disk, identity, &backup.image, &beginning, settings);
             restored.expect("a whole image is restored on an empty disk");
         }
         let mut model = backup.model.clone();

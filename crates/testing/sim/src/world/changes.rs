@@ -67,8 +67,8 @@ impl World {
         let opened = Member::open(target.disk.clone(), identity, Start::ForceNewCluster, seed, startup, self.tuning);
         opened.expect("the disk is healthy");
         target.disk = target.disk.restart_process();
-        let (_, recovered) = Log::open(target.disk.clone(), boot::dirs::LOG, self.tuning.log_segment_bytes)
-            .expect("it was just written");
+        let (_, recovered) =
+            Log::open(&target.disk, boot::dirs::LOG, self.tuning.log_segment_bytes).expect("it was just written");
         target.disk = target.disk.restart_process();
         self.trace.record(self.now, [14, slot as u64, recovered.hard_state.commit.0], || {
             format!("m{slot} forces a new cluster from index {}", recovered.hard_state.commit)

@@ -149,7 +149,7 @@ impl World {
     }
 
     /// Returns the current View of every running member.
-    pub(super) fn views(&self) -> Vec<store::View<SimDisk>> {
+    pub(super) fn views(&self) -> Vec<store::View> {
         self.slots.iter().filter_map(|slot| slot.alive.as_ref()).map(|member| member.current_view()).collect()
     }
 }

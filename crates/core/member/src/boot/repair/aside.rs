@@ -23,7 +23,7 @@ const DIRS: [&str; 3] = [dirs::LOG, dirs::STORE, dirs::SNAPSHOTS];
 const COPY_BYTES: usize = 1 << 20;
 
 /// Creates `marker` and a new archive. If the marker exists, returns the archive of that interrupted operation.
-pub fn begin<D: Disk>(disk: &D, marker: &str, contents: &[u8], proof: Option<&Proof>) -> Result<Archive, Fault> {
+pub fn begin(disk: &dyn Disk, marker: &str, contents: &[u8], proof: Option<&Proof>) -> Result<Archive, Fault> {
     if files::exists(disk, marker)? {
         // The process may have exited before the marker was durable.
         disk.sync_dir(disk::parent(marker)).map_err(at(marker))?;
@@ -42,7 +42,7 @@ pub fn begin<D: Disk>(disk: &D, marker: &str, contents: &[u8], proof: Option<&Pr
 
 /// Makes the removal of the markers durable, if this member was ever repaired. The process may have exited before that,
 /// and a power loss would then repeat the operation on newer data.
-pub fn sync_markers<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn sync_markers(disk: &dyn Disk) -> Result<(), Fault> {
     let dir = disk::parent(dirs::REPAIRING);
     if Archive::all(disk, NAME)?.is_empty() { Ok(()) } else { disk.sync_dir(dir).map_err(at(dir)) }
 }
@@ -51,7 +51,7 @@ pub fn sync_markers<D: Disk>(disk: &D) -> Result<(), Fault> {
 ///
 /// # Errors
 /// [`Fault::Incomplete`] for such files, or if a disk operation fails.
-pub fn check_complete<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn check_complete(disk: &dyn Disk) -> Result<(), Fault> {
     let operations = [(dirs::REPAIRING, "repair"), (dirs::SETTING_ASIDE, "rejoin")];
     for (marker, operation) in operations {
         if files::exists(disk, marker)? {
@@ -67,7 +67,7 @@ pub fn check_complete<D: Disk>(disk: &D) -> Result<(), Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn last_archive<D: Disk>(disk: &D) -> Result<Option<String>, Fault> {
+pub fn last_archive(disk: &dyn Disk) -> Result<Option<String>, Fault> {
     Ok(Archive::all(disk, NAME)?.last().map(Archive::path))
 }
 
@@ -76,7 +76,7 @@ pub fn last_archive<D: Disk>(disk: &D) -> Result<Option<String>, Fault> {
 ///
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
-pub fn set_aside<D: Disk>(disk: &D) -> Result<String, Fault> {
+pub fn set_aside(disk: &dyn Disk) -> Result<String, Fault> {
     let contents = if files::exists(disk, dirs::SETTING_ASIDE)? { None } else { Some(Contents::read(disk)?) };
     let archive = begin(disk, dirs::SETTING_ASIDE, b"", contents.as_ref().and_then(Contents::proof_of_all).as_ref())?;
     DIRS.iter().try_for_each(|dir| archive.take(disk, dir))?;
@@ -96,19 +96,19 @@ pub fn set_aside<D: Disk>(disk: &D) -> Result<String, Fault> {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn kept_folders<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
+pub fn kept_folders(disk: &dyn Disk) -> Result<Vec<String>, Fault> {
     let copies = files::exists(disk, dirs::BEFORE_SNAPSHOT)?.then(|| dirs::BEFORE_SNAPSHOT.to_owned());
     Ok(Archive::all(disk, NAME)?.iter().map(Archive::path).chain(copies).chain(dropped::pattern(disk)?).collect())
 }
 
 /// Keeps all existing folders permanently. A forced start may drop writes that only they still have, and a lineage
 /// proves nothing about keys that differ from a peer's.
-pub fn keep_all<D: Disk>(disk: &D) -> Result<(), Fault> {
+pub fn keep_all(disk: &dyn Disk) -> Result<(), Fault> {
     Archive::all(disk, NAME)?.iter().try_for_each(|archive| files::remove(disk, &archive.record()))
 }
 
 /// Deletes the older folders that the member's `present` data makes redundant.
-pub fn prune<D: Disk>(disk: &D, present: &Lineage) {
+pub fn prune(disk: &dyn Disk, present: &Lineage) {
     // What cannot be deleted only takes space.
     let _ = delete_redundant(disk, present, RECENT_ARCHIVES);
 }
@@ -118,25 +118,25 @@ pub fn prune<D: Disk>(disk: &D, present: &Lineage) {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn free_space<D: Disk>(disk: &D, repaired: &Lineage) -> Result<bool, Fault> {
+pub fn free_space(disk: &dyn Disk, repaired: &Lineage) -> Result<bool, Fault> {
     // While the marker exists, the newest folder belongs to the repair in progress, which still moves files into it.
     delete_redundant(disk, repaired, files::exists(disk, dirs::REPAIRING)?.into())
 }
 
 /// Deletes the segments of the revision log that the current repair has replaced, if they are redundant. Returns
 /// whether they are.
-pub fn drop_store<D: Disk>(disk: &D, repaired: &Lineage) -> Result<bool, Fault> {
+pub fn drop_store(disk: &dyn Disk, repaired: &Lineage) -> Result<bool, Fault> {
     let archive = Archive::last(disk, NAME)?;
     let may_drop = files::exists(disk, dirs::REPAIRING)? && is_redundant(disk, &archive, repaired);
     if may_drop { archive.remove(disk, &[dirs::STORE]).map(|()| true) } else { Ok(false) }
 }
 
-fn is_redundant<D: Disk>(disk: &D, archive: &Archive, present: &Lineage) -> bool {
+fn is_redundant(disk: &dyn Disk, archive: &Archive, present: &Lineage) -> bool {
     Proof::read(disk, archive).is_some_and(|proof| proof.is_met_by(present))
 }
 
 /// Spares the `spared` newest folders. Returns whether it has deleted any.
-fn delete_redundant<D: Disk>(disk: &D, present: &Lineage, spared: usize) -> Result<bool, Fault> {
+fn delete_redundant(disk: &dyn Disk, present: &Lineage, spared: usize) -> Result<bool, Fault> {
     let mut archives = Archive::all(disk, NAME)?;
     archives.truncate(archives.len().saturating_sub(spared));
     archives.retain(|archive| is_redundant(disk, archive, present));
@@ -150,7 +150,7 @@ fn delete_redundant<D: Disk>(disk: &D, present: &Lineage, spared: usize) -> Resu
 }
 
 /// Copies the readable parts of a file to the archive. A full disk skips that if the archive is redundant.
-pub fn copy<D: Disk>(disk: &D, archive: &Archive, path: &str, repaired: &Lineage) -> Result<(), Fault> {
+pub fn copy(disk: &dyn Disk, archive: &Archive, path: &str, repaired: &Lineage) -> Result<(), Fault> {
     let dir = disk::parent(path);
     let target = path.replacen(dir, &archive.places_of(dir)[0], 1);
     let from = LenientFile::new(disk.open(path, OpenMode::Read).map_err(at(path))?);

@@ -39,14 +39,14 @@ impl Contents {
     ///
     /// # Errors
     /// If a disk operation fails.
-    pub fn read<D: Disk>(disk: &D) -> Result<Contents, Fault> {
+    pub fn read(disk: &dyn Disk) -> Result<Contents, Fault> {
         let log = unless_foreign(Suffix::read(disk))?;
         let store = unless_foreign(Survey::of(disk, dirs::STORE).map_err(Fault::from))?;
         let is_known = log.is_some() && store.is_some();
         Ok(Contents { is_known, ..Contents::of(disk, &log.unwrap_or_default(), &store.unwrap_or_default()) })
     }
 
-    pub(super) fn of<D: Disk>(disk: &D, log: &Suffix, store: &Survey) -> Contents {
+    pub(super) fn of(disk: &dyn Disk, log: &Suffix, store: &Survey) -> Contents {
         let (commit, saved) = (log.reliable_commit(), history::saved::read(disk));
         let continued = if log.continues(store.applied) { commit } else { Index(0) };
         let both = history::committed(&store.lineage.clone().continuing(saved.as_ref()), &log.entries, continued);

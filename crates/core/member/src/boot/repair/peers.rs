@@ -20,7 +20,7 @@ impl Peers {
     ///
     /// # Errors
     /// If a disk operation fails.
-    pub fn record<D: Disk>(&self, disk: &D) -> Result<(), Fault> {
+    pub fn record(&self, disk: &dyn Disk) -> Result<(), Fault> {
         files::write(disk, REJOINING, format!("{:x}\n{}\n", self.cluster_id, self.urls.join("\n")).as_bytes())
     }
 
@@ -28,7 +28,7 @@ impl Peers {
     ///
     /// # Errors
     /// If a disk operation fails.
-    pub fn read<D: Disk>(disk: &D) -> Result<Option<Peers>, Fault> {
+    pub fn read(disk: &dyn Disk) -> Result<Option<Peers>, Fault> {
         if !files::exists(disk, REJOINING)? {
             return Ok(None);
         }

@@ -84,7 +84,7 @@ struct Loss<'a> {
 
 impl Evidence {
     /// Reads both logs. A fault that [`Fault::is_damage`] means that a file does not belong to this member.
-    pub fn read<D: Disk>(disk: &D) -> Result<Evidence, Fault> {
+    pub fn read(disk: &dyn Disk) -> Result<Evidence, Fault> {
         let (mut log, store, stop) = (Suffix::read(disk)?, Survey::of(disk, dirs::STORE)?, stop::read(disk)?);
         if stop.is_some_and(|stop| *log.identity.get_or_insert(stop.identity) != stop.identity) {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
@@ -150,7 +150,7 @@ impl Evidence {
     }
 
     /// Uses the received snapshot at this position if the store needs one.
-    pub fn add_image<D: Disk>(&mut self, disk: &D, (index, term): (Index, Term)) -> Result<(), Fault> {
+    pub fn add_image(&mut self, disk: &dyn Disk, (index, term): (Index, Term)) -> Result<(), Fault> {
         if self.start().is_some() || !self.accepts_image() {
             return Ok(());
         }
@@ -341,7 +341,7 @@ impl Evidence {
 }
 
 /// The lineage of the received snapshot at this position, or why it cannot be installed.
-fn verify_image<D: Disk>(disk: &D, (index, term): (Index, Term)) -> Result<Result<Lineage, String>, Fault> {
+fn verify_image(disk: &dyn Disk, (index, term): (Index, Term)) -> Result<Result<Lineage, String>, Fault> {
     let path = snapshot_path(index);
     // The sidecar has the hash chain, which verifies the image.
     for path in [&path, &sidecar_path(index)] {

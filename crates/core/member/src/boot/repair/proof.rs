@@ -22,13 +22,13 @@ impl Proof {
         self.marked.is_ancestor_of(present) && self.ends.iter().all(is_reached)
     }
 
-    pub fn write<D: Disk>(&self, disk: &D, archive: &Archive) -> Result<(), Fault> {
+    pub fn write(&self, disk: &dyn Disk, archive: &Archive) -> Result<(), Fault> {
         let lines: String = [&self.marked].into_iter().chain(&self.ends).map(|it| it.to_string() + "\n").collect();
         files::write(disk, &archive.record(), format!("{lines}{}", checksum(&lines)).as_bytes())
     }
 
     /// `None` unless the record is readable and intact.
-    pub fn read<D: Disk>(disk: &D, archive: &Archive) -> Option<Proof> {
+    pub fn read(disk: &dyn Disk, archive: &Archive) -> Option<Proof> {
         let bytes = files::read(disk, &archive.record()).ok()?;
         let text = str::from_utf8(&bytes).ok()?;
         let (lines, sum) = text.split_at(text.trim_end().rfind('\n')? + 1);

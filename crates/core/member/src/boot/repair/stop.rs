@@ -44,7 +44,7 @@ impl Stop {
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn record_stop<D: Disk>(disk: &D, store: &Store<D>, led_term: Term) -> Result<(), Fault> {
+pub fn record_stop(disk: &dyn Disk, store: &Store, led_term: Term) -> Result<(), Fault> {
     let (store::Settings { member_id, cluster_id, .. }, (index, term)) = (store.settings(), store.applied());
     if term != led_term || !is_sole_member(store.view().roster(), *member_id) {
         return Ok(());
@@ -54,7 +54,7 @@ pub fn record_stop<D: Disk>(disk: &D, store: &Store<D>, led_term: Term) -> Resul
 }
 
 /// The record, if it exists and is intact.
-pub fn read<D: Disk>(disk: &D) -> Result<Option<Stop>, Fault> {
+pub fn read(disk: &dyn Disk) -> Result<Option<Stop>, Fault> {
     if !files::exists(disk, STOPPED)? {
         return Ok(None);
     }
@@ -67,7 +67,7 @@ pub fn read<D: Disk>(disk: &D) -> Result<Option<Stop>, Fault> {
 }
 
 /// The record, if it describes the last run of the member with this log.
-pub fn of<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<Stop>, Fault> {
+pub fn of(disk: &dyn Disk, log: &Recovered) -> Result<Option<Stop>, Fault> {
     // Every run of a cluster's only member begins a term.
     let term = log.hard_state.term.max(log.end().1);
     Ok(read(disk)?.filter(|stop| stop.identity == log.identity && stop.is_current(Index(0), term)))
@@ -77,7 +77,7 @@ pub fn of<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<Stop>, Fault> {
 ///
 /// # Errors
 /// [`Fault::Incomplete`] for such a log, or if a disk operation fails.
-pub fn check_stop<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
+pub fn check_stop(disk: &dyn Disk, log: &Recovered) -> Result<(), Fault> {
     match of(disk, log)?.and_then(|stop| stop.shortfall(LOG, log.end().0)) {
         Some(what) => Err(Fault::incomplete(LOG, what)),
         None => Ok(()),
@@ -88,7 +88,7 @@ pub fn check_stop<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
 ///
 /// # Errors
 /// [`Fault::Incomplete`] for such a store, or if a disk operation fails.
-pub fn check_stopped_store<D: Disk>(disk: &D, store: &Store<D>) -> Result<(), Fault> {
+pub fn check_stopped_store(disk: &dyn Disk, store: &Store) -> Result<(), Fault> {
     let (applied, term) = store.applied();
     match read(disk)?.filter(|stop| stop.is_current(applied, term)).and_then(|stop| stop.shortfall(STORE, applied)) {
         Some(what) => Err(Fault::incomplete(STORE, what)),

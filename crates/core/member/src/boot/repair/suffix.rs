@@ -42,7 +42,7 @@ pub struct Suffix {
 
 impl Suffix {
     /// Fails as [`log::scan`] does.
-    pub fn read<D: Disk>(disk: &D) -> Result<Suffix, Fault> {
+    pub fn read(disk: &dyn Disk) -> Result<Suffix, Fault> {
         let mut suffix = Suffix::default();
         log::scan(disk, dirs::LOG, |scanned| match scanned {
             Scanned::Record(record) => suffix.record(record),

@@ -5,7 +5,7 @@ use super::*;
 /// Installs a snapshot of another store that has applied `requests`.
 pub(super) fn replace(fixture: &mut Fixture, requests: Vec<pb::InternalRaftRequest>) {
     let ahead = SimDisk::new(4, SimFaults::default());
-    let mut other = Store::create(ahead, "store", settings()).unwrap();
+    let mut other = Store::create(&ahead, "store", settings()).unwrap();
     let entries: Vec<Entry> = requests.into_iter().zip(1..).map(|(request, index)| entry(index, request)).collect();
     other.apply(&entries, &|_| false).unwrap();
     let mut image = Vec::new();
@@ -16,7 +16,7 @@ pub(super) fn replace(fixture: &mut Fixture, requests: Vec<pb::InternalRaftReque
     })
     .unwrap();
     let (index, term) = other.applied();
-    fixture.store.install(Image(image), index, term, other.view().conf_state()).unwrap();
+    fixture.store.install(&Image(image), index, term, other.view().conf_state()).unwrap();
     fixture.hub.replaced(fixture.store.view());
     fixture.receive();
     assert!(fixture.disk.operations() > 0);

@@ -25,7 +25,7 @@ pub struct Outline {
 }
 
 impl Outline {
-    pub fn read<D: Disk>(disk: &D) -> Result<Outline, Fault> {
+    pub fn read(disk: &dyn Disk) -> Result<Outline, Fault> {
         let (mut identity, mut hard_state, mut last_written) = (None, HardState::default(), Index(0));
         let mut snapshots = Vec::new();
         let torn = wal::read(disk, WAL, &mut |record| {
@@ -63,7 +63,7 @@ impl Outline {
 
 /// Reads the entries from index `from` on. Returns those up to `applied`, and those after it. Neither part has a gap,
 /// but the first may begin late or end early. Its entries keep their data only if they affect the v2 store.
-pub fn entries<D: Disk>(disk: &D, from: Index, applied: Index) -> Result<(Vec<Entry>, Vec<Entry>), Fault> {
+pub fn entries(disk: &dyn Disk, from: Index, applied: Index) -> Result<(Vec<Entry>, Vec<Entry>), Fault> {
     let mut entries: Vec<Entry> = Vec::new();
     let offset = |entries: &[Entry], index: Index| Some(index.checked_since(entries.first()?.index)? as usize);
     let mut before_gap = applied;

@@ -86,7 +86,7 @@ fn a_received_snapshot_is_installed_first() {
         must_sync: true,
         dropped: Vec::new(),
     };
-    Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap().0.append(&[append]).unwrap();
+    Log::open(&disk, dirs::LOG, 1 << 20).unwrap().0.append(&[append]).unwrap();
     run_export(&disk).unwrap();
     run_import(&disk).unwrap();
     expect_all(&disk, 12, 12, 13);

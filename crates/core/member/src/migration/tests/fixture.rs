@@ -76,9 +76,9 @@ pub fn write(disk: &SimDisk, path: &str, bytes: &[u8]) {
 }
 
 /// A store that has applied these entries.
-pub fn store_of(entries: impl IntoIterator<Item = Entry>) -> Store<SimDisk> {
+pub fn store_of(entries: impl IntoIterator<Item = Entry>) -> Store {
     let settings = store::Settings { learners_max: usize::MAX, ..settings() };
-    let mut store = Store::create(SimDisk::new(1, SimFaults::default()), "store", settings).unwrap();
+    let mut store = Store::create(&SimDisk::new(1, SimFaults::default()), "store", settings).unwrap();
     for entry in entries {
         store.apply(&[store_entry(entry)], &|_| false).unwrap();
     }
@@ -117,16 +117,16 @@ pub fn run_import(disk: &SimDisk) -> Result<(), Fault> {
     import::finish(disk).map(drop)
 }
 
-pub fn open(disk: &SimDisk) -> Opened<SimDisk> {
+pub fn open(disk: &SimDisk) -> Opened {
     let timing =
         Timing { tick: Duration::from_millis(100), election_ticks: 10, request_timeout: Duration::from_secs(7) };
     let config = Config::new(IDENTITY.member_id, 3, 1, timing, 10);
-    let opened = boot::open(disk.clone(), IDENTITY, Start::Join, config, settings());
+    let opened = boot::open(disk, IDENTITY, Start::Join, config, settings());
     opened.unwrap_or_else(|fault| panic!("the member opens: {fault}"))
 }
 
 pub fn recovered(disk: &SimDisk) -> Recovered {
-    Log::open(disk.clone(), dirs::LOG, crate::limits::LOG_SEGMENT_BYTES).unwrap().1
+    Log::open(disk, dirs::LOG, crate::limits::LOG_SEGMENT_BYTES).unwrap().1
 }
 
 /// Asserts that Quorate starts with a store at `applied`, and a log up to `last`.

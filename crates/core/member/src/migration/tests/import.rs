@@ -107,6 +107,6 @@ fn directories_that_cannot_be_imported_are_recognized() {
     assert_eq!(find(&SimDisk::new(5, SimFaults::default())).unwrap(), Found::Nothing);
     // A Quorate member is never replaced, even if it has lost its log.
     let disk = etcd();
-    drop(Store::create(disk.clone(), dirs::STORE, settings()).unwrap());
+    drop(Store::create(&disk, dirs::STORE, settings()).unwrap());
     assert_eq!(find(&disk).unwrap(), Found::Mixed);
 }

@@ -95,7 +95,7 @@ fn users_that_only_the_log_has_are_imported_unless_a_password_is_not_hashed() {
 
     let disk = with_user(pb::AuthUserAddRequest { hashed_password: "YQ==".into(), ..root() });
     run_import(&disk).unwrap();
-    let mut store = Store::open(disk.clone(), dirs::STORE, settings()).unwrap();
+    let mut store = Store::open(&disk, dirs::STORE, settings()).unwrap();
     boot::force_new::apply(&mut store, &recovered(&disk).entries).unwrap();
     assert_eq!(store.view().auth().user("root").unwrap().password, "a");
 }

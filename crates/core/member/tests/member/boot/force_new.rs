@@ -62,8 +62,8 @@ fn histories() -> Vec<(&'static str, Vec<Content>, Vec<Content>)> {
     ]
 }
 
-fn start(disk: &SimDisk, start: Start) -> Result<Opened<SimDisk>, Fault> {
-    boot::open_sized(disk.clone(), IDENTITY, start, config(), settings(), SEGMENT_BYTES)
+fn start(disk: &SimDisk, start: Start) -> Result<Opened, Fault> {
+    boot::open_sized(disk, IDENTITY, start, config(), settings(), SEGMENT_BYTES)
 }
 
 fn append(first: u64, term: u64, contents: &[Content], commit: Option<u64>) -> Append {
@@ -79,7 +79,7 @@ fn append(first: u64, term: u64, contents: &[Content], commit: Option<u64>) -> A
 }
 
 /// A disk whose log has these committed entries.
-fn with_members(seed: u64, members: &[Content]) -> (SimDisk, Log<SimDisk>) {
+fn with_members(seed: u64, members: &[Content]) -> (SimDisk, Log) {
     let disk = SimDisk::new(seed, SimFaults::default());
     let mut log = start(&disk, Start::Join).unwrap().log;
     log.append(&[append(1, 1, members, Some(members.len() as u64))]).unwrap();
@@ -88,7 +88,7 @@ fn with_members(seed: u64, members: &[Content]) -> (SimDisk, Log<SimDisk>) {
 
 /// Appends each change between two puts, in a term of its own, and commits none. The last term has no hard state. Stops
 /// when the disk dies, and returns the number of durable puts.
-fn follow(log: &mut Log<SimDisk>, committed: usize, changes: &[Content]) -> i64 {
+fn follow(log: &mut Log, committed: usize, changes: &[Content]) -> i64 {
     let mut batches: Vec<_> = changes.iter().map(|change| vec![long_put(), change.clone(), long_put()]).collect();
     batches.push(vec![long_put(), long_put()]);
     let (mut next, mut puts) = (committed as u64 + 1, 0);
@@ -122,12 +122,12 @@ fn expect_sole_member(mut disk: SimDisk, puts: i64, case: &str) {
         disk = disk.restart();
     }
     // A member that joins later applies the log from its beginning.
-    let (_, recovered) = Log::open(disk, dirs::LOG, SEGMENT_BYTES).unwrap();
+    let (_, recovered) = Log::open(&disk, dirs::LOG, SEGMENT_BYTES).unwrap();
     let (joined, mut log) = with_members(1, &[]);
     let last = recovered.entries.len() as u64;
     log.append(&[Append { entries: recovered.entries, ..append(1, recovered.hard_state.term.0, &[], Some(last)) }])
         .unwrap();
-    assert_eq!(ids(&boot::roster(joined, settings()).unwrap()), [ME], "{case}");
+    assert_eq!(ids(&boot::roster(&joined, settings()).unwrap()), [ME], "{case}");
 }
 
 fn ids(roster: &store::roster::Roster) -> Vec<u64> {
@@ -160,7 +160,7 @@ fn an_interrupted_attempt_changes_all_or_nothing_and_can_be_repeated() {
         for step in 1.. {
             let (disk, mut log) = with_members(step, &members);
             let puts = follow(&mut log, members.len(), &changes);
-            let read = |disk: &SimDisk| Log::open(disk.clone(), dirs::LOG, SEGMENT_BYTES).unwrap().1;
+            let read = |disk: &SimDisk| Log::open(disk, dirs::LOG, SEGMENT_BYTES).unwrap().1;
             let before = read(&disk);
             die_after(&disk, step);
             let is_complete = start(&disk, Start::ForceNewCluster).is_ok() && !disk.is_dead();
@@ -187,7 +187,7 @@ fn an_interrupted_attempt_changes_all_or_nothing_and_can_be_repeated() {
 fn a_pending_snapshot_is_installed_first() {
     let disk = disk();
     let (index, _) = pending_snapshot(&disk, Some(""));
-    let (mut log, _) = Log::open(disk.clone(), dirs::LOG, SEGMENT_BYTES).unwrap();
+    let (mut log, _) = Log::open(&disk, dirs::LOG, SEGMENT_BYTES).unwrap();
     log.append(&[append(index + 1, 9, &[add(8), remove(ME), long_put()], None)]).unwrap();
     let view = start(&disk, Start::ForceNewCluster).unwrap().store.view();
     assert_eq!((view.revision(), ids(view.roster())), (52, vec![ME]));

@@ -126,7 +126,7 @@ fn a_stop_is_not_recorded_before_the_log_is_applied_or_with_other_members() {
 #[test]
 fn a_recorded_stop_proves_nothing_after_an_older_version_has_run() {
     let disk = disk_with(&SOLE.files(), 1);
-    let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
+    let (mut log, _) = Log::open(&disk, dirs::LOG, 1 << 20).unwrap();
     let hard_state = Some(HardState { term: TERM.next(), vote: MemberId(7), commit: Index(COMMIT) });
     let mark = AppendMark::default();
     log.append(&[Append {
@@ -144,11 +144,11 @@ fn a_recorded_stop_proves_nothing_after_an_older_version_has_run() {
     files.insert(format!("{}/{:016x}.wal", dirs::LOG, paths(&files, dirs::LOG).len()), Vec::new());
     assert!(matches!(boot::repair(&disk_with(&files, 1), &options()), Ok(Outcome::BeyondRepair { .. })));
 
-    let mut store = Store::open(disk.clone(), dirs::STORE, settings()).unwrap();
+    let mut store = Store::open(&disk, dirs::STORE, settings()).unwrap();
     SOLE.advance(&mut store, LAST);
     repair::record_stop(&disk, &store, TERM).unwrap();
     files.extend(read(&disk, "member"));
-    let source = member::salvage::Source { name: "m".into(), disk: disk_with(&files, 1), is_set_aside: false };
+    let source = member::salvage::Source { name: "m".into(), disk: disk_with(&files, 1).shared(), is_set_aside: false };
     let losses = member::salvage::salvage(&[source], &self::disk()).unwrap().losses;
     assert_eq!(losses, [member::salvage::Loss::EndOfLog("m".into())]);
 }
@@ -195,7 +195,7 @@ fn a_refused_start_leaves_the_evidence_of_a_cut_log_for_salvage() {
     let disk = disk_with(&files, 1);
     assert!(refusal(&disk).contains("corrupt"));
     assert!(read(&disk, "member") == files);
-    let source = member::salvage::Source { name: "m".into(), disk, is_set_aside: false };
+    let source = member::salvage::Source { name: "m".into(), disk: disk.shared(), is_set_aside: false };
     let losses = member::salvage::salvage(&[source], &self::disk()).unwrap().losses;
     assert_eq!(losses, [member::salvage::Loss::EndOfLog("m".into())]);
 }
@@ -205,7 +205,7 @@ fn a_repair_applies_the_committed_entries_and_keeps_the_damaged_files() {
     let healthy = PLAIN.files();
     for (files, kind) in damaged_members() {
         let disk = disk_with(&files, 1);
-        let overlay = Overlay::new(disk.clone());
+        let overlay = Overlay::new(&disk);
         assert_eq!(PLAIN.start(&overlay, &options()).unwrap().unwrap(), Some(kind));
         PLAIN.assert_whole(&overlay, &PLAIN.image(LAST), "overlay");
         assert!(read(&disk, "member") == files);
@@ -312,7 +312,7 @@ fn an_image_replaces_only_the_entries_that_it_supersedes() {
     {
         let disk = disk_with(&files, 1);
         assert_eq!(install(&disk, &PLAIN.image(index), index, term).unwrap().applied, Index(index));
-        let (_, log) = Log::open(disk, dirs::LOG, 0).unwrap();
+        let (_, log) = Log::open(&disk, dirs::LOG, 0).unwrap();
         assert_eq!((log.base, log.hard_state, log.entries.len()), ((Index(index), term), hard_state, kept));
     }
     // Too old, in conflict with a committed entry, and invalid.
@@ -368,7 +368,7 @@ fn an_index_file_does_not_hide_damage_from_a_repair() {
 #[test]
 fn a_gap_that_can_hide_a_truncation_is_refused() {
     let disk = disk_with(&PLAIN.files(), 1);
-    let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
+    let (mut log, _) = Log::open(&disk, dirs::LOG, 1 << 20).unwrap();
     let (mark, entries) = (AppendMark::default(), vec![Entry { term: TERM.next(), ..PLAIN.entry(63) }]);
     log.append(&[Append {
         mark,

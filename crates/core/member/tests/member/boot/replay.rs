@@ -40,7 +40,7 @@ fn limit(learners_max: usize) -> store::Settings {
 }
 
 /// Applies the entries one by one, as a running member does.
-fn apply(store: &mut Store<SimDisk>, texts: &[&str]) -> Result<store::Roster, store::Fault> {
+fn apply(store: &mut Store, texts: &[&str]) -> Result<store::Roster, store::Fault> {
     for text in texts {
         store.apply(&[entry(store.applied().0.0 + 1, text)], &|_| false)?;
         store.sync()?;
@@ -52,7 +52,7 @@ fn apply(store: &mut Store<SimDisk>, texts: &[&str]) -> Result<store::Roster, st
 /// Its store has applied them only if `is_applied`.
 fn member(texts: &[&str], learners_max: usize, is_applied: bool) -> (SimDisk, store::Roster) {
     let (disk, texts) = (disk(), [&["voter 7 own"], texts].concat());
-    let mut opened = boot::open(disk.clone(), IDENTITY, Start::Join, config(), limit(learners_max)).unwrap();
+    let mut opened = boot::open(&disk, IDENTITY, Start::Join, config(), limit(learners_max)).unwrap();
     let logged = |(text, index): (&&str, u64)| {
         let store::Entry { kind, data, .. } = entry(index, text);
         let kind = if kind == store::EntryKind::Normal { raft::EntryKind::Normal } else { raft::EntryKind::ConfChange };
@@ -69,7 +69,7 @@ fn member(texts: &[&str], learners_max: usize, is_applied: bool) -> (SimDisk, st
         dropped: Vec::new(),
     };
     opened.log.append(&[append]).unwrap();
-    let mut other = Store::create(super::disk(), dirs::STORE, limit(learners_max)).unwrap();
+    let mut other = Store::create(&super::disk(), dirs::STORE, limit(learners_max)).unwrap();
     (disk, apply(if is_applied { &mut opened.store } else { &mut other }, &texts).unwrap())
 }
 
@@ -89,7 +89,7 @@ fn repair_with(disk: &SimDisk, learners_max: usize, is_forced: bool) -> Outcome 
 }
 
 fn stored(disk: &SimDisk) -> store::Roster {
-    Store::open(disk.clone(), dirs::STORE, settings()).unwrap().view().roster().clone()
+    Store::open(disk, dirs::STORE, settings()).unwrap().view().roster().clone()
 }
 
 #[test]
@@ -97,9 +97,9 @@ fn later_entries_show_that_an_addition_was_accepted() {
     for trace in ["promote 2", "publish 2", "remove 2"] {
         let texts = ["learner 1 a", "learner 2 b", trace, "remove 1"];
         let (disk, expected) = member(&texts, 2, false);
-        let predicted = boot::roster(disk::Overlay::new(disk.clone()), limit(1)).unwrap();
+        let predicted = boot::roster(&disk::Overlay::new(&disk), limit(1)).unwrap();
         assert_eq!(predicted.conf_state(), expected.conf_state(), "{trace}");
-        let mut opened = boot::open(disk, IDENTITY, Start::Join, config(), limit(1)).unwrap();
+        let mut opened = boot::open(&disk, IDENTITY, Start::Join, config(), limit(1)).unwrap();
         assert_eq!(apply(&mut opened.store, &[&["voter 7 own"], &texts[..]].concat()).unwrap(), expected, "{trace}");
 
         let (disk, _) = member(&texts, 2, true);
@@ -122,7 +122,7 @@ fn the_roster_of_a_damaged_store_shows_acceptance_and_refusal() {
 #[test]
 fn a_repair_without_evidence_needs_an_image_or_an_operator() {
     let (disk, _) = member(&["voter 3 c", "learner 1 a", "learner 2 b", "publish 3"], 2, true);
-    let store = Store::open(disk.clone(), dirs::STORE, settings()).unwrap();
+    let store = Store::open(&disk, dirs::STORE, settings()).unwrap();
     let (image, sidecar) = (image_of(&store), store.view().image().unwrap().snapshot_data().unwrap());
     let expected = store.view().roster().clone();
     drop(store);
@@ -144,7 +144,7 @@ fn a_repair_without_evidence_needs_an_image_or_an_operator() {
 #[test]
 fn a_repair_never_contradicts_the_roster_of_the_store() {
     let (disk, _) = member(&["voter 3 c", "publish 3"], 1, false);
-    apply(&mut Store::open(disk.clone(), dirs::STORE, settings()).unwrap(), &["voter 7 own", "voter 4 d"]).unwrap();
+    apply(&mut Store::open(&disk, dirs::STORE, settings()).unwrap(), &["voter 7 own", "voter 4 d"]).unwrap();
     damage_store(&disk);
     let outcome = repair_with(&disk, 1, false);
     assert!(matches!(&outcome, Outcome::NeedsImage { cause, .. } if cause.contains("other members")), "{outcome:?}");
@@ -153,13 +153,13 @@ fn a_repair_never_contradicts_the_roster_of_the_store() {
 #[test]
 fn a_member_that_catches_up_with_another_limit_gets_the_same_voters_or_stops() {
     let texts = ["voter 7 own", "learner 1 a", "learner 2 b", "publish 2", "promote 2"];
-    let create = |disk, learners_max| Store::create(disk, dirs::STORE, limit(learners_max)).unwrap();
-    let (disk, expected) = (disk(), apply(&mut create(disk(), 2), &texts).unwrap());
-    apply(&mut create(disk.clone(), 1), &texts[..4]).unwrap();
-    assert_eq!(apply(&mut Store::open(disk, dirs::STORE, limit(1)).unwrap(), &texts[4..]).unwrap(), expected);
+    let create = |disk: &SimDisk, learners_max| Store::create(disk, dirs::STORE, limit(learners_max)).unwrap();
+    let (disk, expected) = (disk(), apply(&mut create(&disk(), 2), &texts).unwrap());
+    apply(&mut create(&disk, 1), &texts[..4]).unwrap();
+    assert_eq!(apply(&mut Store::open(&disk, dirs::STORE, limit(1)).unwrap(), &texts[4..]).unwrap(), expected);
 
     let texts = ["voter 7 own", "learner 1 a", "learner 2 b", "voter 3 b", "publish 3"];
-    assert_eq!(apply(&mut create(super::disk(), 1), &texts).unwrap().conf_state().voters, [3, 7]);
-    let fault = apply(&mut create(super::disk(), 2), &texts).unwrap_err().to_string();
+    assert_eq!(apply(&mut create(&super::disk(), 1), &texts).unwrap().conf_state().voters, [3, 7]);
+    let fault = apply(&mut create(&super::disk(), 2), &texts).unwrap_err().to_string();
     assert!(fault.contains("voter 3") && fault.contains("replace this member"), "{fault}");
 }

@@ -6,7 +6,7 @@ use member::boot::dirs::RESERVE;
 use member::log::dropped;
 
 /// A log with six entries, and an append that replaces the last three.
-fn prepare(disk: &SimDisk) -> (Log<SimDisk>, [Append; 1]) {
+fn prepare(disk: &SimDisk) -> (Log, [Append; 1]) {
     disk.create_dir("member").unwrap();
     let mut log = create(disk);
     log.append(&[run(1, 6, 1)]).unwrap();

@@ -13,7 +13,7 @@ fn retained_files(disk: &SimDisk) -> usize {
 }
 
 /// A log of 1,000 entries, which recovery does not need and of which those after 100 are retained.
-fn retaining(disk: &SimDisk, retained_bytes_max: u64) -> Log<SimDisk> {
+fn retaining(disk: &SimDisk, retained_bytes_max: u64) -> Log {
     let mut log = create(disk);
     for index in 1..=1_000 {
         log.append(&[run(index, index, 1)]).unwrap();
@@ -26,7 +26,7 @@ fn retaining(disk: &SimDisk, retained_bytes_max: u64) -> Log<SimDisk> {
 fn retained_entries_are_read_in_pieces_and_again() {
     let disk = healthy_disk();
     let mut log = retaining(&disk, u64::MAX);
-    let mut reader = LogReader::new(disk.clone(), DIR);
+    let mut reader = LogReader::new(&disk, DIR);
     assert_eq!(reader.read(&fetch(1, 1_000, 1, 1)).unwrap(), [], "the first segment is deleted");
     let (mut next, mut end) = (101, 1_000);
     while next <= 1_500 {
@@ -54,7 +54,7 @@ fn overwritten_entries_are_skipped() {
     while log.release(Release { index: Index(500), retained_after: Index(0), retained_bytes_max: u64::MAX }).unwrap() {}
     for (first, last, term) in [(1, 100, 1), (101, 150, 2), (151, 155, 3), (156, 500, 4)] {
         for from in first..=last {
-            let read = LogReader::new(disk.clone(), DIR).read(&fetch(from, last, term, usize::MAX)).unwrap();
+            let read = LogReader::new(&disk, DIR).read(&fetch(from, last, term, usize::MAX)).unwrap();
             assert_eq!(read, run(from, last, term).entries);
         }
     }
@@ -75,14 +75,14 @@ fn retained_segments_stay_within_their_limit_and_the_free_space() {
     {}
     let free = disk.free_bytes(DIR).unwrap().unwrap();
     assert!((all / 3..=free).contains(&log.retained_bytes()), "{} of {all}, {free} free", log.retained_bytes());
-    let mut reader = LogReader::new(disk, DIR);
+    let mut reader = LogReader::new(&disk, DIR);
     assert_eq!(reader.read(&fetch(101, 101, 1, 1)).unwrap(), [], "the oldest are deleted");
     assert_eq!(reader.read(&fetch(900, 900, 1, 1)).unwrap(), [entry(900, 1)]);
 }
 
 #[test]
 fn retained_segments_are_deleted_when_they_are_no_longer_needed() {
-    type End = fn(&SimDisk, Log<SimDisk>);
+    type End = fn(&SimDisk, Log);
     let released: End = |_, mut log| while log.release(Release::up_to(Index(1_000))).unwrap() {};
     let closed: End = |_, log| log.close().unwrap();
     let crashed: End = |disk, _| assert!(reopen(disk).1.base.0 > Index(900), "recovery does not read them");

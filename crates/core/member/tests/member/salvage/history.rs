@@ -43,7 +43,7 @@ pub fn delete_user(name: &str) -> Request {
 }
 
 /// The image of a store. It has all replicated state.
-pub fn state(store: &Store<SimDisk>) -> Vec<u8> {
+pub fn state(store: &Store) -> Vec<u8> {
     let mut image = Vec::new();
     store.view().image().unwrap().write(&mut |bytes| std::io::Write::write_all(&mut image, bytes)).unwrap();
     image
@@ -52,7 +52,7 @@ pub fn state(store: &Store<SimDisk>) -> Vec<u8> {
 pub struct History {
     entries: Vec<Entry>,
     /// The state after all entries.
-    pub store: Store<SimDisk>,
+    pub store: Store,
 }
 
 /// How a member stores a history.
@@ -102,7 +102,7 @@ impl Shape {
 impl History {
     /// The additions of the members, the requests, and an empty entry.
     pub fn of(members: u64, requests: impl IntoIterator<Item = Request>) -> History {
-        let store = Store::create(disk(), STORE, Settings::default()).unwrap();
+        let store = Store::create(&disk(), STORE, Settings::default()).unwrap();
         let mut history = History { entries: Vec::new(), store };
         for id in 1..=members {
             let member = store::roster::Member {
@@ -152,12 +152,12 @@ impl History {
         let applied = received.len() - shape.unapplied;
         let settings = Settings { member_id: MemberId(id), cluster_id: 7, frame_bytes: 600, ..Settings::default() };
         let settings = Settings { segment_bytes: shape.segment_bytes, ..settings };
-        let mut store = Store::create(disk.clone(), STORE, settings).unwrap();
+        let mut store = Store::create(&disk, STORE, settings).unwrap();
         for batch in received[..applied].chunks(shape.batch) {
             let store::Applied { index, term, .. } = store.apply(batch, &|_| false).unwrap();
             let share = index.0 as f64 / applied as f64;
             if shape.installs_at.take_if(|at| share >= *at).is_some() {
-                store.install(&state(&store)[..], index, term, store.view().conf_state()).unwrap();
+                store.install(&state(&store), index, term, store.view().conf_state()).unwrap();
             }
             if share < shape.sweeps_until {
                 store.sweep(1 << 20).unwrap();
@@ -176,7 +176,7 @@ fn write_log(disk: &SimDisk, member_id: u64, entries: &[Entry], commit: u64, sha
     // Only whole segments are released. Many files make the simulated disk slow.
     let segment_bytes = if shape.releases && entries.len() < 20 { 1 } else { shape.segment_bytes };
     let mut log =
-        Log::create(disk.clone(), LOG, Identity { member_id: MemberId(member_id), cluster_id: 7 }, segment_bytes)
+        Log::create(disk, LOG, Identity { member_id: MemberId(member_id), cluster_id: 7 }, segment_bytes)
             .unwrap();
     let mut append = |Entry { index, term, kind, data }: Entry| {
         let kind = if kind == EntryKind::Normal { raft::EntryKind::Normal } else { raft::EntryKind::ConfChange };

@@ -40,8 +40,8 @@ pub(crate) struct Known {
 }
 
 /// Loads the index file of the log that begins with segment `base`.
-pub(crate) fn load<D: Disk>(layout: &Layout<D>, base: u64) -> Option<Loaded> {
-    let mut reader = SegmentReader::open(&layout.disk, &layout.path(INDEX), SegmentPosition::Sealed).ok()?;
+pub(crate) fn load(layout: &Layout, base: u64) -> Option<Loaded> {
+    let mut reader = SegmentReader::open(&*layout.disk, &layout.path(INDEX), SegmentPosition::Sealed).ok()?;
     let start =
         reader.next().ok()?.filter(|frame| frame.kind == FRAME_START && reader.header().kind == LogKind::INDEX)?;
     let [_, revision] = take_numbers(&mut &start.body[..]).filter(|[first, _]| *first == base)?;

@@ -49,19 +49,19 @@ enum Next {
 
 /// An index file that is being written, from [`Store::begin_index`](crate::Store::begin_index).
 #[derive(Debug)]
-pub struct IndexWriter<D: Disk> {
-    layout: Layout<D>,
+pub struct IndexWriter {
+    layout: Layout,
     base: u64,
     names: Vec<Name>,
-    log: Log<D::File>,
+    log: Log,
     state: State,
-    file: Option<SegmentWriter<D::File>>,
+    file: Option<SegmentWriter>,
     next: Next,
 }
 
-impl<D: Disk> IndexWriter<D> {
+impl IndexWriter {
     /// See [`Store::begin_index`](crate::Store::begin_index).
-    pub(crate) fn begin(writer: &mut Writer<D>, state: &State) -> Result<Option<IndexWriter<D>>, Fault> {
+    pub(crate) fn begin(writer: &mut Writer, state: &State) -> Result<Option<IndexWriter>, Fault> {
         let sealed = Arc::clone(&writer.log.sealed);
         let unindexed = sealed.iter().filter(|segment| !writer.indexed.contains(&segment.id));
         let unindexed_bytes: u64 = unindexed.map(|segment| segment.summary.len).sum();
@@ -111,7 +111,7 @@ impl<D: Disk> IndexWriter<D> {
             none => {
                 disk.remove_if_exists(path)?;
                 let header = SegmentHeader { kind: LogKind::INDEX, sequence: self.state.applied.0, chain_seed: 0 };
-                none.insert(SegmentWriter::create(disk, path, header)?)
+                none.insert(SegmentWriter::create(disk.as_ref(), path, header)?)
             }
         };
         if file.len() > FILE_BYTES_MAX {
@@ -193,7 +193,7 @@ impl<D: Disk> IndexWriter<D> {
 }
 
 /// Appends a head. Its location is the present one, and names the segment by its position.
-fn put_head<F: DiskFile>(out: &mut Vec<u8>, head: &Head, log: &Log<F>) {
+fn put_head(out: &mut Vec<u8>, head: &Head, log: &Log) {
     let Head { modified, created, version, location, .. } = *head;
     let (segment, position) = log.segment_of(modified);
     let offset = match segment.id == location.segment {

@@ -68,8 +68,8 @@ pub fn setup() -> Vec<Request> {
 }
 
 /// A store after [`setup`] and these requests, and `ann` as a current caller.
-pub fn protected(requests: Vec<Request>) -> (Store<SimDisk>, Caller) {
-    let mut store = Store::create(disk(), "store", settings()).unwrap();
+pub fn protected(requests: Vec<Request>) -> (Store, Caller) {
+    let mut store = Store::create(&disk(), "store", settings()).unwrap();
     assert!(apply_all(&mut store, [setup(), requests].concat()).refused.is_empty());
     let ann = Caller { user: "ann".into(), revision: store.view().auth().revision() };
     (store, ann)

@@ -12,7 +12,7 @@ use super::random::random_range;
 
 /// Compares revisions, random ranges, leases and rows.
 #[track_caller]
-pub fn assert_same<D: disk::Disk>(view: &View<D>, model: &Model, rng: &mut Rng) {
+pub fn assert_same(view: &View, model: &Model, rng: &mut Rng) {
     assert_eq!((view.revision(), view.compacted()), (model.revision, model.compacted));
     for _ in 0..20 {
         let request = random_range(rng, model);
@@ -40,7 +40,7 @@ pub fn assert_same<D: disk::Disk>(view: &View<D>, model: &Model, rng: &mut Rng) 
 
 /// Compares the events since a revision with those of the model.
 #[track_caller]
-pub fn assert_same_history<D: disk::Disk>(view: &View<D>, model: &Model, from: i64) {
+pub fn assert_same_history(view: &View, model: &Model, from: i64) {
     let mut found = Vec::new();
     let mut last = from - 1;
     for events in view.history(from, i64::MAX) {

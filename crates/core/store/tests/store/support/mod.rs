@@ -100,7 +100,7 @@ pub fn revoke(id: i64) -> pb::InternalRaftRequest {
 }
 
 /// Applies requests as the next batch.
-pub fn apply_all<D: disk::Disk>(store: &mut Store<D>, requests: Vec<pb::InternalRaftRequest>) -> Applied {
+pub fn apply_all(store: &mut Store, requests: Vec<pb::InternalRaftRequest>) -> Applied {
     let first = store.applied().0 + 1;
     let entries: Vec<Entry> =
         requests.into_iter().enumerate().map(|(at, request)| entry(first.0 + at as u64, request)).collect();
@@ -108,7 +108,7 @@ pub fn apply_all<D: disk::Disk>(store: &mut Store<D>, requests: Vec<pb::Internal
 }
 
 /// Applies one request and returns its response.
-pub fn apply<D: disk::Disk>(store: &mut Store<D>, request: pb::InternalRaftRequest) -> Result<Reply, Refusal> {
+pub fn apply(store: &mut Store, request: pb::InternalRaftRequest) -> Result<Reply, Refusal> {
     let applied = apply_all(store, vec![request]);
     let (id, outcome) = applied.outcomes.into_iter().next().expect("a response");
     assert_eq!(id, applied.index.0);
@@ -116,14 +116,14 @@ pub fn apply<D: disk::Disk>(store: &mut Store<D>, request: pb::InternalRaftReque
 }
 
 /// Writes the index file if it is due. Returns whether it was.
-pub fn write_index<D: disk::Disk>(store: &mut Store<D>) -> Result<bool, store::Fault> {
+pub fn write_index(store: &mut Store) -> Result<bool, store::Fault> {
     let Some(mut writer) = store.begin_index()? else { return Ok(false) };
     while !writer.step()? {}
     Ok(true)
 }
 
 /// The image of a view.
-pub fn image_of<D: disk::Disk>(view: &store::View<D>) -> Vec<u8> {
+pub fn image_of(view: &store::View) -> Vec<u8> {
     let mut image = Vec::new();
     let plan = view.image().expect("no disk fault");
     let mut sink = |bytes: &[u8]| {
@@ -136,7 +136,7 @@ pub fn image_of<D: disk::Disk>(view: &store::View<D>) -> Vec<u8> {
 }
 
 /// Finishes the physical compaction.
-pub fn sweep_all(store: &mut Store<SimDisk>) {
+pub fn sweep_all(store: &mut Store) {
     for _ in 0..1000 {
         if !store.wants_sweep() {
             return;

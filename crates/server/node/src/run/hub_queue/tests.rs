@@ -16,7 +16,7 @@ use std::time::Instant;
 use store::{Entry, EntryKind, Store};
 
 struct Fixture {
-    store: Store<OsDisk>,
+    store: Store,
     published: Arc<ArcSwap<View>>,
     queue: HubQueue,
     worker: HubWorker,
@@ -37,7 +37,7 @@ struct Client {
 impl Fixture {
     fn new() -> Fixture {
         let (scratch, disk) = scratch_disk("hub-queue");
-        let store = Store::create(disk, "store", store::Settings::default()).unwrap();
+        let store = Store::create(&disk, "store", store::Settings::default()).unwrap();
         let published = Arc::new(ArcSwap::from_pointee(store.view()));
         let (queue, receiver) = new();
         let settings = Settings::new(1_000, 1 << 20);

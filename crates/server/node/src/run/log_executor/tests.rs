@@ -12,13 +12,13 @@ use std::thread;
 const DIR: &str = "log";
 const SEGMENT_BYTES: u64 = 1 << 20;
 
-fn executor(disk: &SimDisk) -> Arc<LogExecutor<SimDisk>> {
+fn executor(disk: &SimDisk) -> Arc<LogExecutor> {
     executor_with_min_idle(disk, Duration::ZERO)
 }
 
-fn executor_with_min_idle(disk: &SimDisk, min_idle: Duration) -> Arc<LogExecutor<SimDisk>> {
+fn executor_with_min_idle(disk: &SimDisk, min_idle: Duration) -> Arc<LogExecutor> {
     let identity = Identity { cluster_id: 1, member_id: MemberId(2) };
-    let log = Log::create(disk.clone(), DIR, identity, SEGMENT_BYTES).unwrap();
+    let log = Log::create(disk, DIR, identity, SEGMENT_BYTES).unwrap();
     Arc::new(LogExecutor { min_idle, ..LogExecutor::new(log, Arc::default(), Fatal::default()) })
 }
 
@@ -37,15 +37,15 @@ fn append(index: u64, bytes: usize) -> LogJob {
 }
 
 /// The number of syncs so far.
-fn syncs(executor: &LogExecutor<SimDisk>) -> u64 {
+fn syncs(executor: &LogExecutor) -> u64 {
     executor.with_log(|log| log.stats().syncs)
 }
 
 /// Closes the executor and lets the log thread drain it. Returns the indexes on disk.
-fn drain(executor: Arc<LogExecutor<SimDisk>>, disk: &SimDisk) -> Vec<u64> {
+fn drain(executor: Arc<LogExecutor>, disk: &SimDisk) -> Vec<u64> {
     executor.close();
     thread::spawn(move || executor.drive()).join().unwrap();
-    let (_, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES).unwrap();
+    let (_, recovered) = Log::open(disk, DIR, SEGMENT_BYTES).unwrap();
     recovered.entries.iter().map(|entry| entry.index.0).collect()
 }
 
@@ -114,7 +114,7 @@ fn jobs_queued_during_an_inline_write_are_not_lost() {
     executor.close();
     log_thread.join().unwrap();
     assert_eq!(executor.put(append(201, 1)), Err(Closed));
-    let (_, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES).unwrap();
+    let (_, recovered) = Log::open(&disk, DIR, SEGMENT_BYTES).unwrap();
     let indexes: Vec<u64> = recovered.entries.iter().map(|entry| entry.index.0).collect();
     assert_eq!(indexes, (1..=200).collect::<Vec<_>>());
 }

@@ -65,7 +65,7 @@ fn repeated_rejoins_keep_two_folders_without_any_start() {
     let files = RELEASED.files();
     let mut disk = disk_with(&files, 1);
     for _ in 0..5 {
-        RELEASED.advance(&mut Store::open(disk.clone(), dirs::STORE, settings()).unwrap(), LAST);
+        RELEASED.advance(&mut Store::open(&disk, dirs::STORE, settings()).unwrap(), LAST);
         repair::set_aside(&disk).unwrap();
         disk = beside(&disk, &files);
     }
@@ -220,7 +220,7 @@ fn a_rejoin_spares_another_history_and_a_restore() {
     }
     let (disk, members) = (disk(), vec![store::roster::Member { id: MemberId(7), ..Default::default() }]);
     let cluster = store::RestoredCluster { members, index: Index(1), term: Term(1), ..Default::default() };
-    let mut store = boot::restore(&disk, IDENTITY, &PLAIN.image(LAST)[..], &cluster, settings()).unwrap();
+    let mut store = boot::restore(&disk, IDENTITY, &PLAIN.image(LAST), &cluster, settings()).unwrap();
     assert_eq!(objection(&disk, &[]), Some(Objection::Restored));
     // A leader's empty entry is the same after every restore.
     for (index, data, expected) in [(2, Bytes::new(), Some(Objection::Restored)), (3, put(1, "k"), None)] {
@@ -235,7 +235,7 @@ fn a_rejoin_spares_another_history_and_a_restore() {
     }
 }
 
-fn keep(disk: &SimDisk, own: &Store<SimDisk>, leader: &Store<SimDisk>, has_lineage: bool) -> Kept {
+fn keep(disk: &SimDisk, own: &Store, leader: &Store, has_lineage: bool) -> Kept {
     send(leader, disk, has_lineage).unwrap();
     boot::keep_before_snapshot(disk, &own.view(), leader.applied().0).unwrap()
 }
@@ -294,7 +294,7 @@ fn only_a_copy_that_differs_takes_scarce_space() {
 fn a_start_keeps_the_copy_before_it_installs_a_pending_snapshot() {
     let disk = disk_with(&PLAIN.files(), 1);
     send(&PLAIN.store(70), &disk, false).unwrap();
-    let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
+    let (mut log, _) = Log::open(&disk, dirs::LOG, 1 << 20).unwrap();
     let snapshot = Some(SnapshotMeta { index: Index(70), term: TERM, conf_state: Default::default() });
     let (mark, hard_state) = (AppendMark::default(), Some(HardState { commit: Index(70), ..HARD_STATE }));
     log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot, must_sync: true, dropped: Vec::new() }])
@@ -315,7 +315,7 @@ fn files_whose_keys_differ_from_a_peers_are_never_redundant() {
 }
 
 /// The store of [`PLAIN`] at `index`, with one more request in the same term.
-fn continued(index: u64, data: Bytes) -> Store<SimDisk> {
+fn continued(index: u64, data: Bytes) -> Store {
     let mut store = PLAIN.store(index);
     let entry = store::Entry { index: Index(index + 1), term: store.applied().1, kind: store::EntryKind::Normal, data };
     store.apply(&[entry], &|_| false).unwrap();

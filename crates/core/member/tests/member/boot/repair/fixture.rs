@@ -46,7 +46,7 @@ impl History {
     }
 
     /// Applies the entries up to `last`.
-    pub fn advance<D: Disk>(self, store: &mut Store<D>, last: u64) {
+    pub fn advance(self, store: &mut Store, last: u64) {
         for Entry { kind, term, index, data } in
             store.applied().0.next().through(Index(last)).map(|index| self.entry(index.0))
         {
@@ -59,7 +59,7 @@ impl History {
     /// The files after an orderly stop.
     pub fn files(self) -> Files {
         let disk = disk();
-        let mut log = Log::create(disk.clone(), dirs::LOG, IDENTITY, 11 << 10).unwrap();
+        let mut log = Log::create(&disk, dirs::LOG, IDENTITY, 11 << 10).unwrap();
         for index in 1..=LAST {
             let state = HardState { term: TERM, vote: MemberId(7), commit: Index(index.min(COMMIT)) };
             let hard_state = Some(if index == LAST && !self.is_sole { HARD_STATE } else { state });
@@ -69,7 +69,7 @@ impl History {
         }
         log.release(Release::up_to(if self.is_released { Index(APPLIED) } else { Index(0) })).unwrap();
         log.close().unwrap();
-        let mut store = Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
+        let mut store = Store::create(&disk, dirs::STORE, settings()).unwrap();
         self.advance(&mut store, APPLIED);
         if self.is_swept {
             assert!((0..100).map(|_| store.sweep(1 << 20).unwrap()).sum::<u64>() > 0);
@@ -81,8 +81,8 @@ impl History {
     }
 
     /// The store of a healthy member.
-    pub fn store(self, index: u64) -> Store<SimDisk> {
-        let mut store = Store::create(disk(), dirs::STORE, settings()).unwrap();
+    pub fn store(self, index: u64) -> Store {
+        let mut store = Store::create(&disk(), dirs::STORE, settings()).unwrap();
         self.advance(&mut store, index);
         store
     }
@@ -93,13 +93,13 @@ impl History {
     }
 
     /// Completes a repair with the snapshot of a healthy member, which has its lineage.
-    pub fn repair_peer<D: Disk>(self, disk: &D, index: u64) -> Result<repair::Report, Fault> {
+    pub fn repair_peer(self, disk: &dyn Disk, index: u64) -> Result<repair::Report, Fault> {
         send(&self.store(index), disk, true).map_err(|error| store::Fault::disk(dirs::SNAPSHOTS, error))?;
         repair::install_image(disk, &options(), Index(index), TERM)
     }
 
     /// Starts the member as the server does. A peer has applied the entries up to [`APPLIED`].
-    pub fn start<D: Disk>(self, disk: &D, options: &Options) -> Result<Result<Option<Kind>, Outcome>, Fault> {
+    pub fn start(self, disk: &dyn Disk, options: &Options) -> Result<Result<Option<Kind>, Outcome>, Fault> {
         match boot::open(disk.clone(), IDENTITY, Start::Join, config(), options.store.clone()) {
             Err(fault) if repair::is_needed_after(&fault) => {}
             opened => return opened.map(|_| Ok(None)),
@@ -113,7 +113,7 @@ impl History {
     }
 
     /// Checks that the member opens with the data of a healthy one. Returns its log.
-    pub fn assert_data<D: Disk>(self, disk: &D, expected: &[u8], case: &str) -> Recovered {
+    pub fn assert_data(self, disk: &dyn Disk, expected: &[u8], case: &str) -> Recovered {
         let opened = boot::open(disk.clone(), IDENTITY, Start::Join, config(), settings());
         let Opened { mut store, core, identity, .. } = opened.unwrap_or_else(|fault| panic!("{case}: {fault}"));
         assert!(identity == IDENTITY && core.status().commit >= Index(APPLIED), "{case}");
@@ -125,7 +125,7 @@ impl History {
     }
 
     /// Also checks the vote and the entries that were not applied.
-    pub fn assert_whole<D: Disk>(self, disk: &D, expected: &[u8], case: &str) {
+    pub fn assert_whole(self, disk: &dyn Disk, expected: &[u8], case: &str) {
         let log = self.assert_data(disk, expected, case);
         assert_eq!((log.hard_state, log.entries.last()), (HARD_STATE, Some(&self.entry(LAST))), "{case}");
     }
@@ -136,12 +136,12 @@ pub fn options() -> Options {
 }
 
 /// Stores a snapshot of `from` on `disk`. That of etcd has no lineage.
-pub fn send(from: &Store<SimDisk>, disk: &impl Disk, has_lineage: bool) -> std::io::Result<()> {
+pub fn send(from: &Store, disk: &dyn Disk, has_lineage: bool) -> std::io::Result<()> {
     let sidecar = if has_lineage { from.view().image().unwrap().snapshot_data().unwrap() } else { Vec::new() };
     receive(disk, from.applied().0.0, &image_of(from), str::from_utf8(&sidecar).unwrap())
 }
 
-pub fn install<D: Disk>(disk: &D, image: &[u8], index: u64, term: Term) -> Result<repair::Report, Fault> {
+pub fn install(disk: &dyn Disk, image: &[u8], index: u64, term: Term) -> Result<repair::Report, Fault> {
     receive(disk, index, image, "").map_err(|error| store::Fault::disk(dirs::SNAPSHOTS, error))?;
     repair::install_image(disk, &options(), Index(index), term)
 }

@@ -19,7 +19,7 @@ fn with_record(files: &Files, record: Progress) -> SimDisk {
 }
 
 fn losses(disk: &SimDisk) -> Vec<Loss> {
-    salvage(&[Source { name: "m".into(), disk: disk.clone(), is_set_aside: false }], &self::disk()).unwrap().losses
+    salvage(&[Source { name: "m".into(), disk: disk.shared(), is_set_aside: false }], &self::disk()).unwrap().losses
 }
 
 const RECORD: Progress =

@@ -57,7 +57,7 @@ fn a_read_and_the_scrub_report_a_bad_sector_that_the_index_file_hides() {
     let files = SWEPT.files();
     let options = Options { store: store::Settings { reads_index: true, ..settings() }, ..options() };
     let disk = disk_with(&files, 1);
-    let view = Store::open(disk.clone(), dirs::STORE, options.store.clone()).unwrap().view();
+    let view = Store::open(&disk, dirs::STORE, options.store.clone()).unwrap().view();
     let path = paths(&files, dirs::STORE)[0];
     (0..files[path].len() as u64).step_by(100).for_each(|offset| disk.make_unreadable(path, offset).unwrap());
 
@@ -72,7 +72,7 @@ fn a_read_and_the_scrub_report_a_bad_sector_that_the_index_file_hides() {
 #[test]
 fn salvage_reads_past_a_bad_sector() {
     for (path, offset, disk) in bad_sectors(&SOLE.files(), dirs::STORE) {
-        let source = member::salvage::Source { name: "m".into(), disk, is_set_aside: false };
+        let source = member::salvage::Source { name: "m".into(), disk: disk.shared(), is_set_aside: false };
         assert_eq!(member::salvage::salvage(&[source], &self::disk()).unwrap().losses, [], "{path} at {offset}");
     }
 }
