@@ -70,9 +70,8 @@ pub fn run(settings: &Settings) -> Result<bool> {
         println!("FAILED {label}");
     }
     if settings.writes_pages && problems.is_empty() {
-        let (kubernetes, others) = lines.split_at(KUBERNETES);
-        let parts = [rates(others), latencies_and_memory(&lines), pages::source(&origin, settings.rounds)];
-        pages::write(pages::README, pages::CLIENTS, &rates(kubernetes))?;
+        let parts = [rates(&lines), latencies_and_memory(&lines), pages::source(&origin, settings.rounds)];
+        pages::write(pages::README, pages::CLIENTS, &rates(&lines[..KUBERNETES]))?;
         pages::write(pages::PERFORMANCE, pages::CLIENTS, &parts.join("\n"))?;
     }
     Ok(problems.is_empty())

@@ -20,22 +20,9 @@ const END: &str = "<!-- end of bench -->";
 /// The loads that the main table omits, because `bench clients` has their like.
 const OMITTED: [&str; 5] = ["logins", "create", "update-watched", "million-keys", "million-compact"];
 
-/// The loads whose first figure the README quotes, and its title there.
-const QUOTED: [(&str, &str); 5] = [
-    ("put-one", "write latency of a single client, median"),
-    ("failover", "longest write when the leader's process is killed"),
-    ("restart", "restart of one member with 450,000 values of 1 KiB"),
-    ("peak-memory", "peak memory of a member with 60,000 values of 4 KiB and 50 of 1 MiB"),
-    ("memory", "memory of an idle member"),
-];
-
 /// Writes the tables of `bench compare`.
 pub fn write_comparison(lines: &[Line], source: &str) -> Result<()> {
-    write(PERFORMANCE, COMPARE, &format!("{}\n{source}", main_table(lines)))?;
-    let quoted = QUOTED.into_iter().filter_map(|(load, title)| {
-        lines.iter().find(|line| line.load == load).map(|line| (title, markdown::medians(line)))
-    });
-    write(README, COMPARE, &markdown::table(&["Quorate", "etcd"], quoted))
+    write(PERFORMANCE, COMPARE, &format!("{}\n{source}", main_table(lines)))
 }
 
 /// A figure of CPU time becomes a column of the figure before it.
@@ -82,11 +69,11 @@ mod tests {
 
     #[test]
     fn the_markers_and_the_named_loads_exist() {
-        for page in [README, PERFORMANCE] {
+        for (page, marker) in [(README, CLIENTS), (PERFORMANCE, CLIENTS), (PERFORMANCE, COMPARE)] {
             let text = fs::read_to_string(testkit::project_root().join(page)).unwrap();
-            assert!([CLIENTS, COMPARE].iter().all(|marker| replace(&text, marker, "").is_some()), "{page}");
+            assert!(replace(&text, marker, "").is_some(), "{page} lacks {marker}");
         }
-        for load in OMITTED.into_iter().chain(QUOTED.map(|(load, _)| load)) {
+        for load in OMITTED {
             assert!(FIGURES.iter().any(|figure| figure.load == load), "{load}");
         }
     }
