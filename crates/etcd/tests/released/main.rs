@@ -8,6 +8,7 @@
 //! changed and deleted users and roles. It was restarted, granted a role, wrote a key, and was killed.
 
 mod api;
+mod forwarding;
 
 use disk::OsDisk;
 use member::boot::{self, Opened, Start};

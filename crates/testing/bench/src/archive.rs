@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use client::{Client, Config, Op, Txn};
+use quorate_client::{Client, Config, Op, Txn};
 
 use crate::cluster::{self, Cluster, Shape};
 use crate::compare::measure;

@@ -14,10 +14,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use client::range::FROM_KEY;
-use client::{Client, Config};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::methods::path;
+use quorate_client::range::FROM_KEY;
+use quorate_client::{Client, Config};
 
 use crate::cluster::{Cluster, Shape};
 use crate::dataset::revision_of;
@@ -149,7 +149,7 @@ fn download(address: &str, out: &mut dyn Write) -> Result<u64> {
     runtime.block_on(async {
         let mut snapshot = Client::new(Config::to([address.to_owned()]))?.snapshot().await?;
         let mut bytes = 0;
-        while let Some(piece) = snapshot.next().await? {
+        while let Some(piece) = snapshot.recv().await? {
             bytes += piece.blob.len() as u64;
             out.write_all(&piece.blob)?;
         }

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, RangeResponse, StatusRequest, StatusResponse};
 use proto::methods::path;
 use testkit::Ports;
+use testkit::certificates::client_tls;
 
 use crate::delay::Relays;
 use crate::load::{self, endpoint::Endpoint};
@@ -294,11 +295,7 @@ fn plan(
     security: Option<&Security>,
     extra: &[String],
 ) -> Vec<testkit::Member> {
-    let tls = security.map(|Security { authority, pair }| client::Tls {
-        authorities: Some(authority.clone()),
-        pair: Some(pair.clone()),
-        ..client::Tls::default()
-    });
+    let tls = security.map(|Security { authority, pair }| client_tls(authority, pair));
     let scheme = if tls.is_some() { "https" } else { "http" };
     let mut members = testkit::Member::initial_members(vec![program.to_owned(); count], directory, ports, tls.as_ref());
     for (member, number) in members.iter_mut().zip(2 * count as u16..) {

@@ -8,12 +8,12 @@ use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use client::Client;
 use fastrand::Rng;
 use futures_util::future::try_join_all;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest};
 use proto::mvccpb::KeyValue;
+use quorate_client::Client;
 
 use crate::keyspace::Keyspace;
 

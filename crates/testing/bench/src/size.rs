@@ -9,10 +9,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use client::Client;
 use futures_util::future::{try_join, try_join_all};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::methods::path;
+use quorate_client::Client;
 
 use crate::cluster::{self, Cluster, Shape};
 use crate::dataset::{Dataset, revision_of};

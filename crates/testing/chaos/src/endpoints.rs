@@ -2,7 +2,7 @@
 
 use crate::network;
 use anyhow::Result;
-use client::{Client, Config};
+use quorate_client::{Client, Config};
 use std::time::Duration;
 
 /// Each member listens on both ports. Updates of its peer URL alternate between them.

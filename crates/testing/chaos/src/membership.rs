@@ -4,8 +4,8 @@
 //! injects faults. A plan reads the member list before each request, and retries until the change appears there.
 
 use crate::endpoints::{PEER_PORTS, peer_url};
-use client::Client;
 use proto::etcdserverpb::{Member, MemberListRequest};
+use quorate_client::Client;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -162,7 +162,7 @@ impl Operator {
 }
 
 /// Keeps a refused request from being repeated in a busy loop.
-async fn pause_if_failed<T>(result: client::Result<T>) {
+async fn pause_if_failed<T>(result: quorate_client::Result<T>) {
     if result.is_err() {
         tokio::time::sleep(RETRY_PAUSE).await;
     }

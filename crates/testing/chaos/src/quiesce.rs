@@ -9,8 +9,8 @@ use crate::recorder::Recorder;
 use crate::setup::Setup;
 use anyhow::Result;
 use bytes::Bytes;
-use client::{Client, Code};
 use proto::etcdserverpb::{AlarmType, MemberListRequest, PutRequest, RangeRequest};
+use quorate_client::{Client, Code};
 use std::time::{Duration, Instant};
 use tokio::time::MissedTickBehavior;
 
@@ -87,7 +87,7 @@ impl Checkers {
         let began = Instant::now();
         let leased = RangeRequest {
             key: "l/".into(),
-            range_end: client::range::prefix_end(b"l/"),
+            range_end: quorate_client::range::prefix_end(b"l/"),
             count_only: true,
             ..RangeRequest::default()
         };
@@ -242,7 +242,7 @@ async fn alarms(member: &Client, findings: &mut Findings) {
 }
 
 /// Adds an error to `findings`. Timeouts and unavailability are inconclusive. Other errors are violations.
-pub fn record_error(error: &client::Error, what: &str, findings: &mut Findings) {
+pub fn record_error(error: &quorate_client::Error, what: &str, findings: &mut Findings) {
     let slow = matches!(error.code(), Some(Code::DeadlineExceeded | Code::Unavailable));
     let list = if slow { &mut findings.inconclusive } else { &mut findings.violations };
     list.push(format!("{what} failed: {error}"));

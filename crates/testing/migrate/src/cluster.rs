@@ -7,9 +7,9 @@ use crate::plan::Settings;
 use crate::state::Objects;
 use crate::tally::Tally;
 use anyhow::{Context, Result, bail, ensure};
-use client::Client;
 use fastrand::Rng;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_client::Client;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
@@ -129,7 +129,7 @@ impl Cluster {
         &mut self,
         what: &str,
         applied: Option<&str>,
-        request: impl AsyncFn(&Client) -> client::Result<T>,
+        request: impl AsyncFn(&Client) -> quorate_client::Result<T>,
     ) -> Result<()> {
         let mut is_repeated = false;
         self.retry(what, async |cluster| {
@@ -213,7 +213,7 @@ impl Cluster {
         let commit = async |cluster: &Cluster| {
             let client = cluster.client(index).context("the member does not serve")?;
             client.range(RangeRequest { key: "none".into(), ..RangeRequest::default() }).await?;
-            Ok(client.snapshot().await?.next().await?)
+            Ok(client.snapshot().await?.recv().await?)
         };
         self.retry("a commit of the database", commit).await.map(drop)
     }

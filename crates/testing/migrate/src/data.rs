@@ -4,10 +4,10 @@ use crate::cluster::Cluster;
 use crate::node::PASSWORD;
 use anyhow::Result;
 use bytes::Bytes;
-use client::Client;
 use fastrand::Rng;
 use proto::authpb::Permission;
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, PutRequest};
+use quorate_client::Client;
 
 /// The size of a value of [`fill`].
 const VALUE_BYTES: usize = 128 << 10;

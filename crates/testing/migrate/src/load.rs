@@ -3,9 +3,9 @@
 use crate::ledger::{Ledger, Write};
 use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
-use client::Client;
 use fastrand::Rng;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, WatchCreateRequest};
+use quorate_client::Client;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -139,7 +139,7 @@ impl Handle {
         let (all, start_revision) = (Bytes::from_static(b"\0"), self.shared().ledger.revision() + 1);
         let create = WatchCreateRequest { key: all.clone(), range_end: all, start_revision, ..Default::default() };
         let Ok(mut stream) = client.watch_stream(create).await else { return Ok(()) };
-        while let Ok(Some(response)) = stream.next().await {
+        while let Ok(Some(response)) = stream.recv().await {
             // The run compacts only revisions that were delivered.
             let compacted = response.compact_revision;
             ensure!(compacted == 0, "the watch from revision {start_revision} was compacted at {compacted}");

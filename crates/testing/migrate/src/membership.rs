@@ -5,9 +5,9 @@ use crate::cluster::Cluster;
 use crate::node::WRITES_FOR_SNAPSHOT;
 use crate::plan::VOTERS;
 use anyhow::{Context, Result, ensure};
-use client::Client;
 use fastrand::Rng;
 use proto::etcdserverpb::MemberListRequest;
+use quorate_client::Client;
 
 /// The error for the promotion of a voter.
 const NO_LEARNER: &str = "can only promote a learner member";

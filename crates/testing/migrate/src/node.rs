@@ -2,7 +2,7 @@
 
 use crate::plan::Settings;
 use anyhow::Result;
-use client::{Client, Config, Credentials};
+use quorate_client::{Client, Config, Credentials};
 use std::path::PathBuf;
 use std::time::Duration;
 use testkit::Member;
@@ -94,7 +94,7 @@ impl Node {
     pub fn connect(&self) -> Result<Client> {
         let mut config = Config::to([self.member.endpoint()]);
         config.timeout = Some(REQUEST_TIMEOUT);
-        config.credentials = Some(Credentials::User { name: "root".to_owned(), password: PASSWORD.to_owned() });
+        config.credentials = Some(Credentials::user("root", PASSWORD));
         Ok(Client::new(config)?)
     }
 

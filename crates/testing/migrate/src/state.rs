@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
-use client::Client;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, Member, MemberListRequest, RangeRequest};
 use proto::mvccpb::KeyValue;
+use quorate_client::Client;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 

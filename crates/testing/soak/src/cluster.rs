@@ -4,10 +4,10 @@ use crate::keys::REGISTRY;
 use crate::plan::{PAUSE, Plan, TIMEOUT, every};
 use crate::progress::Progress;
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use client::range::prefix_end;
-use client::{Client, Config, Credentials, Tls};
 use proto::authpb::{Permission, permission};
 use proto::etcdserverpb::RangeRequest;
+use quorate_client::range::prefix_end;
+use quorate_client::{Client, Config, Credentials};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -42,10 +42,9 @@ impl Cluster {
     pub fn new(program: &Path, directory: PathBuf, plan: Plan) -> Result<Cluster> {
         let authority = certificates::authority(&directory);
         let pair = certificates::sign(&authority, "member", &["127.0.0.1"]);
-        let tls = |pair| Tls { authorities: Some(authority.certificate()), pair: Some(pair), ..Tls::default() };
+        let tls = |pair| certificates::client_tls(authority.certificate(), pair);
         let ports = Ports::reserve();
-        let mut members =
-            Member::initial_members(vec![program.to_owned(); 3], &directory, &ports, Some(&tls(pair.clone())));
+        let mut members = Member::initial_members(vec![program.to_owned(); 3], &directory, &ports, Some(&tls(&pair)));
         for member in &mut members {
             member.add_mutual_tls_flags(&authority.certificate(), &pair);
             // At the default cost, logins would use more CPU time than all other load.
@@ -53,16 +52,14 @@ impl Cluster {
             member.flags(&["--snapshot-count", &plan.snapshot_count().to_string()]);
             member.flags(&["--snapshot-catchup-entries", &(plan.snapshot_count() / 2).to_string()]);
         }
-        let config = |pair, members: &[Member]| Config {
-            tls: Some(tls(pair)),
-            timeout: Some(REQUEST_TIMEOUT),
-            connect_timeout: REQUEST_TIMEOUT,
-            ..Config::to(members.iter().map(Member::client_url))
+        let config = |pair, members: &[Member]| {
+            let mut config = Config::to(members.iter().map(Member::client_url));
+            config.connect_timeout = REQUEST_TIMEOUT;
+            config.with_tls(tls(pair)).with_timeout(REQUEST_TIMEOUT)
         };
         let root = certificates::sign(&authority, "root", &["127.0.0.1"]);
-        let roots = members.chunks(1).map(|one| Client::new(config(root.clone(), one))).collect::<Result<_, _>>()?;
-        let credentials = Some(Credentials::User { name: USER.into(), password: PASSWORD.into() });
-        let config = Config { credentials, ..config(pair, &members) };
+        let roots = members.chunks(1).map(|one| Client::new(config(&root, one))).collect::<Result<_, _>>()?;
+        let config = config(&pair, &members).with_credentials(Credentials::user(USER, PASSWORD));
         let members = members.into_iter().map(Mutex::new).collect();
         Ok(Cluster { plan, progress: Progress::new(plan), directory, members, config, roots, _ports: ports })
     }
@@ -199,7 +196,7 @@ pub async fn retry<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T>) -
 }
 
 /// An earlier attempt that timed out may have been applied.
-fn or_exists<T>(result: client::Result<T>) -> Result<()> {
+fn or_exists<T>(result: quorate_client::Result<T>) -> Result<()> {
     match result {
         Err(error) if !error.to_string().ends_with("already exists") => Err(error.into()),
         _ => Ok(()),

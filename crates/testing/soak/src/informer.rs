@@ -6,11 +6,11 @@ use crate::keys::{EVENTS, REGISTRY, WRITERS, prefix};
 use crate::plan::{PAUSE, every};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
-use client::Client;
-use client::range::prefix_end;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::Event;
 use proto::mvccpb::event::EventType;
+use quorate_client::Client;
+use quorate_client::range::prefix_end;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -55,7 +55,7 @@ async fn follow(cluster: &Cluster, client: &Client, prefix: &str, mut cache: Cac
     let mut lists = every(LIST_INTERVAL);
     while !cluster.plan.is_over() {
         tokio::select! {
-            response = watcher.next() => match response {
+            response = watcher.recv() => match response {
                 Ok(Some(response)) if response.compact_revision != 0 => break,
                 Ok(Some(response)) if !response.canceled => {
                     if response.events.is_empty() {

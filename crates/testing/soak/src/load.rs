@@ -5,8 +5,8 @@ use crate::informer::watch_request;
 use crate::keys::{EVENTS, REGISTRY, value};
 use crate::plan::{TIMEOUT, every};
 use anyhow::Result;
-use client::{Client, Config};
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, PutRequest};
+use quorate_client::Client;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -66,7 +66,7 @@ async fn put_events(cluster: &Cluster, client: &Client) -> Result<()> {
 async fn renew(cluster: &Cluster, client: &Client) -> Result<()> {
     let lease = client.lease_grant(LeaseGrantRequest { ttl: RENEWED_TTL, id: 0 }).await?.id;
     let mut renewals = client.lease_keep_alive(lease);
-    while renewals.next().await?.is_some() {
+    while renewals.recv().await?.is_some() {
         cluster.progress.count("renewals");
     }
     Ok(())
@@ -76,7 +76,7 @@ async fn renew(cluster: &Cluster, client: &Client) -> Result<()> {
 async fn back_up(cluster: &Cluster, _: &Client) -> Result<()> {
     let mut snapshot = cluster.roots[fastrand::usize(..cluster.roots.len())].snapshot().await?;
     if fastrand::u32(..4) != 0 {
-        while snapshot.next().await?.is_some() {}
+        while snapshot.recv().await?.is_some() {}
         cluster.progress.count("backups");
     }
     Ok(())
@@ -85,13 +85,14 @@ async fn back_up(cluster: &Cluster, _: &Client) -> Result<()> {
 /// A client of any member logs in, reads, watches and leaves. Some leave during the TLS handshake.
 async fn visit(cluster: &Cluster, _: &Client) -> Result<()> {
     let Ok(member) = cluster.members[fastrand::usize(..cluster.members.len())].try_lock() else { return Ok(()) };
-    let (port, config) =
-        (member.client_port, Config { endpoints: vec![member.client_url()], ..cluster.config.clone() });
+    let port = member.client_port;
+    let mut config = cluster.config.clone();
+    config.endpoints = vec![member.client_url()];
     drop(member);
     let session = async move {
         let client = Client::new(config)?;
         let mut stream = client.watch_stream(watch_request(REGISTRY, (revision(&client).await? - 20).max(1))).await?;
-        stream.next().await?;
+        stream.recv().await?;
         anyhow::Ok((client, stream))
     };
     match fastrand::u32(..5) {

@@ -1,12 +1,15 @@
 //! Valid certificates, and a set of certificates with one defect each.
 
+use quorate_client::Tls;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType, SerialNumber,
 };
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
-use tls::{Authority, Pair};
+use tls::Authority;
+
+pub use tls::Pair;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -22,6 +25,18 @@ pub fn authority(directory: &Path) -> Authority {
 pub fn sign(authority: &Authority, name: &str, hosts: &[&str]) -> Pair {
     let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
     authority.sign(name, &hosts).expect("the directory can be written")
+}
+
+/// The settings of a client that trusts the file `authority` and presents `pair`.
+pub fn client_tls(authority: impl Into<PathBuf>, pair: &Pair) -> Tls {
+    Tls::default().with_authorities(authority).with_pair(&pair.certificate, &pair.key)
+}
+
+/// The settings of a client that accepts any server certificate.
+pub fn unverified_tls() -> Tls {
+    let mut tls = Tls::default();
+    tls.skip_verification = true;
+    tls
 }
 
 /// The flags that configure a certificate. `prefix` is empty or `peer-`.

@@ -8,8 +8,8 @@ use crate::paths::new_directory;
 use crate::ports::Ports;
 use crate::programs::our_program;
 use crate::wait::{TIMEOUT, until};
-use client::{Client, Config};
 use proto::etcdserverpb::MemberListRequest;
+use quorate_client::{Client, Config};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -138,7 +138,7 @@ impl Cluster {
             if leader != number
                 && let Err(error) = client.move_leader(id).await
             {
-                let is_interrupted = matches!(error, client::Error::Deadline { .. })
+                let is_interrupted = matches!(error, quorate_client::Error::Deadline { .. })
                     || error.has_message("etcdserver: not leader")
                     || error.has_message("etcdserver: request timed out, leader transfer took too long");
                 assert!(is_interrupted, "leadership moves: {error:?}");

@@ -2,11 +2,11 @@
 
 use crate::wait::TIMEOUT;
 use bytes::Bytes;
-use client::Client;
-use client::range::prefix_end;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
+use quorate_client::Client;
+use quorate_client::range::prefix_end;
 use std::collections::BTreeMap;
 
 /// Reads a range and watches it until it has `count` keys. Returns them in key order.
@@ -20,7 +20,7 @@ pub async fn keys(client: &Client, key: &str, range_end: Bytes, count: usize) ->
     let mut watcher = client.watch(create);
     let listen = async {
         while keys.len() != count {
-            for event in watcher.next().await.expect("the watch succeeds").expect("the watch is open").events {
+            for event in watcher.recv().await.expect("the watch succeeds").expect("the watch is open").events {
                 let is_put = event.r#type() == EventType::Put;
                 let kv = event.kv.expect("an event has a key");
                 if is_put {

@@ -2,9 +2,9 @@
 
 use crate::cluster::Cluster;
 use crate::wait::TIMEOUT;
-use client::range::prefix_end;
-use client::{Client, Config};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_client::range::prefix_end;
+use quorate_client::{Client, Config};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

@@ -5,13 +5,14 @@ use crate::process::Process;
 use crate::slow_disk::SlowDisk;
 use crate::wait::{TIMEOUT, until};
 use crate::{command, log};
-use client::{Client, Config, Pair, Tls};
 use proto::etcdserverpb::StatusResponse;
+use quorate_client::{Client, Config, Tls};
 use rustix::process::Signal;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
+use tls::Pair;
 
 /// Lines of the log in [`Member::describe_exit`].
 const EXIT_LINES: usize = 10;

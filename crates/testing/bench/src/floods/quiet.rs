@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use client::{Client, Config, Credentials};
 use futures_util::future::join_all;
 use proto::etcdserverpb::LeaseGrantRequest;
+use quorate_client::{Client, Config, Credentials};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -52,7 +52,9 @@ pub async fn run(
     ready: oneshot::Sender<()>,
 ) -> Result<Observed> {
     let credentials = token.map(Credentials::Token);
-    let client = Client::new(Config { timeout: Some(TIMEOUT), credentials, ..Config::to([address]) })?;
+    let mut config = Config::to([address]).with_timeout(TIMEOUT);
+    config.credentials = credentials;
+    let client = Client::new(config)?;
     let dataset = Dataset::new("quiet", LIST_KEYS + 1, value_bytes);
     dataset.put(&client, &dataset.shuffled(0)).await?;
     let lease = client.lease_grant(LeaseGrantRequest { id: 0, ttl: TTL_SECONDS }).await?;

@@ -10,11 +10,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use client::Client;
 use futures_util::future::try_join_all;
 use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{CompactionRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use quorate_client::Client;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep, sleep_until};
 

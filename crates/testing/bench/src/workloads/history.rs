@@ -1,8 +1,8 @@
 //! Reads at old revisions.
 
 use anyhow::{Context, Result};
-use client::Client;
 use proto::etcdserverpb::RangeRequest;
+use quorate_client::Client;
 
 use super::session::{Group, Session};
 use crate::dataset::Dataset;

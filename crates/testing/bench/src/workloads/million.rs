@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use client::Client;
+use quorate_client::Client;
 
 use super::session::{Group, Session, compact, drive};
 use crate::dataset::Dataset;

@@ -4,11 +4,11 @@
 //! number of raft entries in memory, so large txns would inflate its peak.
 
 use anyhow::{Result, ensure};
-use client::Client;
 use futures_util::future::{try_join, try_join_all};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
+use quorate_client::Client;
 
 use super::session::{Group, Session, compact, connect, drive};
 use super::watchers::{Watch, Watchers};

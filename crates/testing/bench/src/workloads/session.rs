@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use client::{Client, Config};
 use futures_util::future::try_join_all;
 use proto::etcdserverpb::CompactionRequest;
+use quorate_client::{Client, Config};
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Shape};
@@ -109,9 +109,11 @@ impl Session<'_> {
 
 /// A client of one member, with its own connection. It must be created within a runtime.
 pub fn connect(cluster: &Cluster, member: usize) -> Result<Client> {
-    let config = Config::to([cluster.endpoint(member).address.clone()]);
+    let mut config = Config::to([cluster.endpoint(member).address.clone()]);
     // An overloaded member is measured, not abandoned.
-    Ok(Client::new(Config { connect_timeout: TIMEOUT, keep_alive_timeout: TIMEOUT, timeout: Some(TIMEOUT), ..config })?)
+    config.connect_timeout = TIMEOUT;
+    config.keep_alive_timeout = TIMEOUT;
+    Ok(Client::new(config.with_timeout(TIMEOUT))?)
 }
 
 /// Runs the operations 0, 1, … with `in_flight` at once, until `proceed` refuses one. Returns their latencies.

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use anyhow::{Context, Result, bail, ensure};
-use client::{Client, WatchStream};
 use proto::etcdserverpb::WatchCreateRequest;
 use proto::mvccpb::{self, event::EventType};
+use quorate_client::{Client, WatchStream};
 
 use crate::dataset::{Dataset, Entry};
 
@@ -54,7 +54,7 @@ impl Watchers {
     /// Receives until all watchers are created and have this many events in total.
     pub async fn receive(&mut self, dataset: &Dataset, events: usize) -> Result<()> {
         while self.created < self.received.len() || self.events < events {
-            let response = self.stream.next().await?.context("the server closed a watch stream")?;
+            let response = self.stream.recv().await?.context("the server closed a watch stream")?;
             ensure!(!response.canceled, "a watcher was canceled: {}", response.cancel_reason);
             let received = self.received.get_mut((response.watch_id as usize).wrapping_sub(1));
             let received = received.with_context(|| format!("a response for watcher {}", response.watch_id))?;

@@ -12,7 +12,7 @@ use crate::rows::{Fault, MEMBERS, Row};
 use crate::setup::Setup;
 use crate::{endpoints, run};
 use anyhow::{Context, Result};
-use client::Client;
+use quorate_client::Client;
 use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::{Duration, Instant};

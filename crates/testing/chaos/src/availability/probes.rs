@@ -3,8 +3,8 @@
 //! No request waits for an earlier one, so the result does not depend on the timeouts and retries of a client.
 
 use anyhow::{Context, Result};
-use client::Client;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
+use quorate_client::Client;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};

@@ -1,6 +1,6 @@
 //! Downloads a snapshot from one member.
 
-use client::Client;
+use quorate_client::Client;
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 
@@ -31,9 +31,9 @@ pub async fn download(member: &Client) -> Download {
     }
 }
 
-async fn receive(member: &Client, bytes: &mut Vec<u8>) -> client::Result<()> {
+async fn receive(member: &Client, bytes: &mut Vec<u8>) -> quorate_client::Result<()> {
     let mut snapshot = member.snapshot().await?;
-    while let Some(piece) = snapshot.next().await? {
+    while let Some(piece) = snapshot.recv().await? {
         bytes.extend_from_slice(&piece.blob);
     }
     Ok(())

@@ -1,9 +1,9 @@
 //! Reads the cluster's keys at the revision of a snapshot.
 
 use crate::history::ALL;
-use client::Client;
 use proto::etcdserverpb::{HashKvResponse, RangeRequest};
 use proto::mvccpb::KeyValue;
+use quorate_client::Client;
 
 /// All keys at one revision, and their hash.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use crate::member::Member;
 use crate::quiesce::record_error;
 use crate::setup::Setup;
 use anyhow::Result;
-use client::Client;
+use quorate_client::Client;
 use sim::model::Model;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! The driver of the crate `client` for `cargo x chaos --clients`. compat/clients/README.md describes the protocol.
 
 use anyhow::{Context, Result, bail};
-use client::{Bytes, Client, Config, Credentials, Tls};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest};
+use quorate_client::{Bytes, Client, Config, Credentials, Tls};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,8 +26,8 @@ fn main() -> Result<()> {
 
 fn connect() -> Result<Client> {
     let mut config = Config::to(std::env::var("COMPAT_ENDPOINTS")?.split(','));
-    config.tls = std::env::var_os("COMPAT_CACERT").map(|file| Tls { authorities: Some(file.into()), ..Tls::default() });
-    config.credentials = Some(Credentials::User { name: "root".to_owned(), password: "secret".to_owned() });
+    config.tls = std::env::var_os("COMPAT_CACERT").map(|file| Tls::default().with_authorities(file));
+    config.credentials = Some(Credentials::user("root", "secret"));
     config.timeout = Some(TIMEOUT);
     Ok(Client::new(config)?)
 }
@@ -53,7 +53,7 @@ async fn run(shared: Client, call: &str, command: &str, key: &str) -> Result<()>
         "lease" => {
             let lease = client.lease_grant(LeaseGrantRequest { ttl: TTL_SECONDS, id: 0 }).await?.id;
             let mut renewals = client.lease_keep_alive(lease);
-            while let Some(renewal) = renewals.next().await? {
+            while let Some(renewal) = renewals.recv().await? {
                 ok(lease, renewal.header);
             }
             bail!("the renewals have ended");
@@ -62,7 +62,7 @@ async fn run(shared: Client, call: &str, command: &str, key: &str) -> Result<()>
             // The library skips the response `created`, so the event of a put confirms the creation.
             let start_revision = client.kv().put(&key, "").await?;
             let mut watcher = client.watch(WatchCreateRequest { key, start_revision, ..Default::default() });
-            while let Some(response) = watcher.next().await?.filter(|response| !response.canceled) {
+            while let Some(response) = watcher.recv().await?.filter(|response| !response.canceled) {
                 for kv in response.events.iter().filter_map(|event| event.kv.as_ref()) {
                     ok(kv.mod_revision, response.header);
                 }

@@ -9,8 +9,8 @@ use crate::rows::MEMBERS;
 use crate::setup::Setup;
 use crate::{endpoints, run};
 use anyhow::{Context, Result, ensure};
-use client::{Client, Config, Credentials};
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest};
+use quorate_client::{Client, Config, Credentials};
 use std::net::TcpStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -239,8 +239,8 @@ async fn enable_authentication(leader: usize) -> Result<Client> {
     anonymous.user_add(USER, PASSWORD).await?;
     anonymous.user_grant_role(USER, "root").await?;
     anonymous.auth_enable().await?;
-    let credentials = Some(Credentials::User { name: USER.to_owned(), password: PASSWORD.to_owned() });
-    Ok(Client::new(Config { credentials, timeout: Some(TIMEOUT), ..Config::to([url(leader, false)]) })?)
+    let config = Config::to([url(leader, false)]).with_timeout(TIMEOUT);
+    Ok(Client::new(config.with_credentials(Credentials::user(USER, PASSWORD)))?)
 }
 
 fn is_stopped(member: &Member) -> Result<bool> {

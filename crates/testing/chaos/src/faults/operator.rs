@@ -3,7 +3,7 @@
 use super::fault::{Fault, FollowUps, leader};
 use crate::endpoints::endpoint;
 use crate::setup::Setup;
-use client::{Client, Config};
+use quorate_client::{Client, Config};
 use std::time::Duration;
 
 /// Requests a leadership transfer. Counts an effect if the request succeeds.

@@ -3,9 +3,9 @@
 use super::request::send;
 use crate::history::{Outcome, Request, Response};
 use crate::recorder::Recorder;
-use client::Client;
 use fastrand::Rng;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
+use quorate_client::Client;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use crate::endpoints::client;
 use crate::recorder::Recorder;
 use crate::setup::Setup;
 use anyhow::{Context, Result, bail};
-use client::Client;
+use quorate_client::Client;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

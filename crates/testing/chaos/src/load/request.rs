@@ -1,7 +1,7 @@
 //! Sends one request and classifies its outcome.
 
 use crate::history::{Outcome, Request, Response};
-use client::{Client, Code, Error};
+use quorate_client::{Client, Code, Error};
 
 /// Sends a request and returns its outcome.
 pub async fn send(client: &Client, request: &Request) -> Outcome {
@@ -41,7 +41,7 @@ fn error_outcome(error: &Error) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::Status;
+    use quorate_client::Status;
 
     #[test]
     fn refusals_are_distinguished_from_unknown_outcomes() {
@@ -51,6 +51,6 @@ mod tests {
         assert!(matches!(classify(Code::NotFound, "etcdserver: requested lease not found"), Outcome::Refused(_)));
         assert!(matches!(classify(Code::Unavailable, "etcdserver: request timed out"), Outcome::Unknown(_)));
         assert!(matches!(classify(Code::Unavailable, "etcdserver: leader changed"), Outcome::Unknown(_)));
-        assert!(matches!(error_outcome(&Error::Deadline { troubles: Vec::new() }), Outcome::Unknown(_)));
+        assert!(matches!(error_outcome(&Error::timed_out(Vec::new())), Outcome::Unknown(_)));
     }
 }

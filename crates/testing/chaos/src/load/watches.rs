@@ -4,10 +4,10 @@
 use crate::history::{ALL, Nanos, WatchRecord};
 use crate::recorder::Recorder;
 use bytes::Bytes;
-use client::Client;
-use client::range::prefix_end;
 use fastrand::Rng;
 use proto::etcdserverpb::WatchCreateRequest;
+use quorate_client::Client;
+use quorate_client::range::prefix_end;
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ async fn follow(
     let mut wanted = None;
     while wanted.is_none_or(|wanted| recorder.upto(watch) < wanted) {
         tokio::select! {
-            next = watcher.next() => match next {
+            next = watcher.recv() => match next {
                 Ok(Some(response)) => recorder.record_response(watch, response),
                 Ok(None) => return,
                 Err(_) => {
@@ -65,7 +65,7 @@ pub async fn replay_history(number: usize, client: Client, upto: i64, timeout: D
     let mut watcher = client.watch(create.clone());
     let until = tokio::time::Instant::now() + timeout;
     while replay.upto() < upto {
-        let response = tokio::time::timeout_at(until, watcher.next()).await.ok()?.ok()??;
+        let response = tokio::time::timeout_at(until, watcher.recv()).await.ok()?.ok()??;
         if response.canceled && response.compact_revision > 0 {
             // The compacted revision may be incomplete. Later ones are complete.
             create.start_revision = response.compact_revision + 1;

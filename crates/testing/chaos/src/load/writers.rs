@@ -4,13 +4,13 @@ use super::request::send;
 use crate::history::{Outcome, Request, Response};
 use crate::recorder::Recorder;
 use bytes::Bytes;
-use client::Client;
-use client::range::prefix_end;
 use fastrand::Rng;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op, response_op,
 };
+use quorate_client::Client;
+use quorate_client::range::prefix_end;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! A read that waits for the disk delays no write, not even one on the same connection.
 
-use client::Client;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
@@ -8,6 +7,7 @@ use proto::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use proto::mvccpb::KeyValue;
+use quorate_client::Client;
 use testkit::{Cluster, until};
 
 const LEASE: i64 = 7;

@@ -1,9 +1,9 @@
 //! A member whose state diverges is identified, gets etcd's CORRUPT alarm, and stops serving. This needs no flag and no
 //! restart.
 
-use client::Client;
 use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use quorate_client::Client;
 use std::path::Path;
 use testkit::{Cluster, ELECTIONS};
 
@@ -61,7 +61,7 @@ fn get(serializable: bool) -> RangeRequest {
     RangeRequest { key: "held/7".into(), serializable, ..RangeRequest::default() }
 }
 
-fn refused(what: &str, answer: Result<(), client::Error>) {
+fn refused(what: &str, answer: Result<(), quorate_client::Error>) {
     let message = answer.expect_err(what).to_string();
     assert!(message.contains("etcdserver: corrupt cluster"), "{what}: {message}");
 }
@@ -125,9 +125,9 @@ async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
 
 /// Waits for the first response of a watch, or its error.
 async fn first_response(
-    watched: impl Future<Output = Result<client::WatchStream, client::Error>>,
-) -> Result<(), client::Error> {
-    let response = testkit::in_time("a response", async { watched.await?.next().await });
+    watched: impl Future<Output = Result<quorate_client::WatchStream, quorate_client::Error>>,
+) -> Result<(), quorate_client::Error> {
+    let response = testkit::in_time("a response", async { watched.await?.recv().await });
     response.await.map(|_| ())
 }
 
@@ -141,18 +141,18 @@ async fn the_alarm_ends_the_streams_of_a_corrupt_member() {
     let mut watches = Vec::new();
     for client in [&healthy, &corrupt] {
         let mut watch = client.watch_stream(create.clone()).await.expect("a stream");
-        let created = testkit::in_time("a response", watch.next()).await;
+        let created = testkit::in_time("a response", watch.recv()).await;
         assert!(created.expect("the stream is open").expect("the stream is open").created);
         watches.push(watch);
     }
     let mut renewals = corrupt.lease_keep_alive(7);
-    assert_eq!(renewals.next().await.expect("the renewal succeeds").expect("it exists").ttl, 9);
+    assert_eq!(renewals.recv().await.expect("the renewal succeeds").expect("it exists").ttl, 9);
 
     let alarm = AlarmRequest { action: 1, member_id: cluster.id(1).await, alarm: 2 };
     healthy.alarm(alarm).await.expect("an alarm is raised");
-    let response = testkit::in_time("a response", watches[1].next()).await;
+    let response = testkit::in_time("a response", watches[1].recv()).await;
     refused("a watch on the corrupt member", response.map(|_| ()));
-    let ended = testkit::until("the renewals end", async || match renewals.next().await {
+    let ended = testkit::until("the renewals end", async || match renewals.recv().await {
         Ok(renewed) => {
             assert!(renewed.is_some(), "the lease was lost without an error");
             None
@@ -165,7 +165,7 @@ async fn the_alarm_ends_the_streams_of_a_corrupt_member() {
     healthy.alarm(AlarmRequest { action: 2, ..alarm }).await.expect("the alarm is disarmed");
     let put = PutRequest { key: "held/7".into(), value: "x".into(), ..Default::default() };
     healthy.put(put).await.expect("a put");
-    let response = testkit::in_time("a response", watches[0].next()).await;
+    let response = testkit::in_time("a response", watches[0].recv()).await;
     assert_eq!(
         response.expect("the stream is open").expect("the stream is open").events.len(),
         1,

@@ -2,12 +2,12 @@
 //! else, and resumes when space is free. No acknowledged write is lost.
 
 use crate::records::all_records;
-use client::Client;
 use proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
     LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, WatchCreateRequest,
 };
 use proto::methods::path;
+use quorate_client::Client;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 use testkit::load::{self, Load};
@@ -213,14 +213,14 @@ mod privileged {
         load.wait_for_writes(50).await;
         let resuming = cluster.members[0].client().with_resumed_watches();
         let mut watch = resuming.watch_stream(WatchCreateRequest::default()).await.expect("a watch");
-        assert!(watch.next().await.expect("a response").is_some_and(|response| response.created));
+        assert!(watch.recv().await.expect("a response").is_some_and(|response| response.created));
         disk.fill();
         until_refused(&cluster.members[0].client()).await;
         load.wait_for_writes(300).await;
         // The following checks take seconds, in which writes would outgrow the small disk.
         let acknowledged = load.stop().await;
-        let ended = testkit::in_time("the watch ends", watch.next()).await.expect_err("it would be silent");
-        assert_eq!(ended.code(), Some(client::Code::Unavailable));
+        let ended = testkit::in_time("the watch ends", watch.recv()).await.expect_err("it would be silent");
+        assert_eq!(ended.code(), Some(quorate_client::Code::Unavailable));
         read_linearizable(&cluster.members[0]).await;
         expect_writes_refused(&cluster.members[0]).await;
         expect_full_disk_reported(&cluster.members[0]).await;

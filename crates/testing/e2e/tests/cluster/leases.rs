@@ -1,8 +1,8 @@
 //! Keys live as long as their lease on every member, whichever member receives the renewals.
 
-use client::{Client, Error};
 use futures_util::future::join_all;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
+use quorate_client::{Client, Error};
 use rustix::process::Signal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,7 +32,7 @@ async fn put(client: &Client, key: &str, lease: i64) {
 async fn count_local(client: &Client, prefix: &str) -> i64 {
     let range = RangeRequest {
         key: prefix.to_owned().into(),
-        range_end: client::range::prefix_end(prefix.as_bytes()),
+        range_end: quorate_client::range::prefix_end(prefix.as_bytes()),
         serializable: true,
         count_only: true,
         ..RangeRequest::default()
@@ -60,7 +60,7 @@ async fn expire_and_renew() -> Duration {
     let renewer = tokio::spawn(async move {
         let mut keep_alive = kept.lease_keep_alive(7);
         while granted.elapsed() < seconds(TTL + 2) {
-            let renewed = testkit::in_time("a response", keep_alive.next()).await;
+            let renewed = testkit::in_time("a response", keep_alive.recv()).await;
             let renewed = renewed.expect("the renewal succeeds").expect("it exists");
             assert_eq!((renewed.id, renewed.ttl), (7, TTL));
         }

@@ -1,6 +1,5 @@
 //! Locks and elections have one holder at a time, in arrival order. A cancelled waiter leaves nothing behind.
 
-use client::{Client, Op};
 use prost::Message;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
@@ -10,6 +9,7 @@ use proto::v3electionpb::{
     ResignRequest, ResignResponse,
 };
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
+use quorate_client::{Client, Op};
 use std::time::Duration;
 use testkit::{Cluster, ELECTIONS, Member, grpc, http2};
 use tokio::task::JoinHandle;
@@ -36,7 +36,7 @@ async fn appears(client: &Client, key: &str) -> i64 {
 }
 
 async fn count(client: &Client, prefix: &str) -> i64 {
-    let range_end = client::range::prefix_end(prefix.as_bytes());
+    let range_end = quorate_client::range::prefix_end(prefix.as_bytes());
     let range = RangeRequest { key: prefix.to_owned().into(), range_end, count_only: true, ..RangeRequest::default() };
     client.range(range).await.expect("a count").count
 }

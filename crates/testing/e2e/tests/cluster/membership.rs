@@ -1,11 +1,11 @@
 //! Membership changes while clients write: no acknowledged write is lost, and every change gets a response.
 
-use client::Client;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest, MemberPromoteResponse,
     MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse,
 };
 use proto::methods::path;
+use quorate_client::Client;
 use testkit::load::{self, Load};
 use testkit::{Cluster, Member, grpc};
 use tonic::{Code, Status};

@@ -1,9 +1,9 @@
 //! Compactions and defragmentations are answered and logged when they have finished.
 
 use crate::records::records;
-use client::Client;
 use proto::etcdserverpb::{CompactionRequest, DefragmentRequest, DefragmentResponse, DeleteRangeRequest, PutRequest};
 use proto::methods::path;
+use quorate_client::Client;
 use serde_json::Value;
 use testkit::load::Load;
 use testkit::{Cluster, Member, grpc};

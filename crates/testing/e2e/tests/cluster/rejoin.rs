@@ -5,6 +5,7 @@ use proto::etcdserverpb::{AlarmRequest, MemberListRequest, PutRequest, PutRespon
 use proto::methods::path;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
+use testkit::certificates::unverified_tls;
 use testkit::load::{self, Load};
 use testkit::{Cluster, ELECTIONS, Member, damage, grpc, http1, until};
 
@@ -91,7 +92,7 @@ async fn a_client_of_another_member_notices_nothing() {
         revision += 1;
         let header = client.put(put()).await.expect("no write fails").header.expect("a header");
         assert_eq!((header.revision, header.raft_term), (revision, term));
-        let event = until("an event", async || watch.next().await.expect("the watch continues")?.events.pop()).await;
+        let event = until("an event", async || watch.recv().await.expect("the watch continues")?.events.pop()).await;
         assert_eq!(event.kv.expect("a key").mod_revision, revision);
         cluster.members[0].output().contains("promoted the successor").then_some(())
     })
@@ -363,7 +364,7 @@ mod timed {
     #[tokio::test]
     async fn tls_and_users_need_no_further_settings() {
         let (directory, ports) = (testkit::new_directory("rejoin-tls"), testkit::Ports::reserve());
-        let tls = client::Tls { skip_verification: true, ..client::Tls::default() };
+        let tls = unverified_tls();
         let mut members = Member::initial_members(vec![testkit::our_program(); 3], &directory, &ports, Some(&tls));
         for member in &mut members {
             member.disable_syncs();

@@ -30,7 +30,7 @@ async fn refuse_without_a_leader() -> Duration {
     let found: RangeResponse = testkit::until("a call is served while there is a leader", served).await;
     assert_eq!(found.count, 1);
     let mut watched = client.watch_stream(watch()).await.expect("a stream");
-    let created = testkit::in_time("a response", watched.next()).await;
+    let created = testkit::in_time("a response", watched.recv()).await;
     assert!(created.expect("the stream is open").expect("the stream is open").created);
 
     cluster.members[1].kill();
@@ -66,7 +66,7 @@ async fn refuse_without_a_leader() -> Duration {
     cluster.members[1].start();
     cluster.leader().await;
     client.put(put("after")).await.expect("a put");
-    let response = testkit::in_time("a response", watched.next()).await;
+    let response = testkit::in_time("a response", watched.recv()).await;
     let response = response.expect("the stream is open").expect("the stream is open");
     assert_eq!(&response.events[0].kv.as_ref().expect("a key").value[..], b"after");
     took

@@ -44,7 +44,11 @@ async fn await_size(cluster: &Cluster, size: usize) {
 }
 
 /// Writes through all members until `stop` is true. Also returns the errors.
-async fn write(client: client::Client, title: String, stop: watch::Receiver<bool>) -> (Acknowledged, Vec<String>) {
+async fn write(
+    client: quorate_client::Client,
+    title: String,
+    stop: watch::Receiver<bool>,
+) -> (Acknowledged, Vec<String>) {
     let (client, mut acknowledged, mut errors) = (client.with_timeout(Some(TIMEOUT)), Acknowledged::new(), Vec::new());
     while !*stop.borrow() {
         let key = format!("{title}/{}", acknowledged.len() + errors.len());

@@ -1,11 +1,11 @@
 //! Space management: automatic compaction, the quota and its alarm, and snapshots for backups.
 
-use client::Client;
 use proto::etcdserverpb::{
     AlarmRequest, CompactionRequest, DeleteRangeRequest, DowngradeRequest, DowngradeResponse, PutRequest, RangeRequest,
     SnapshotRequest, SnapshotResponse,
 };
 use proto::methods::path;
+use quorate_client::Client;
 use sha2::{Digest, Sha256};
 use testkit::load::Load;
 use testkit::{Cluster, grpc};
@@ -14,7 +14,7 @@ use tonic::Code;
 const VALUE_BYTES: usize = 100_000;
 const RAISED: &str = "raised the NOSPACE alarm";
 
-async fn put(client: &Client, key: &str) -> Result<i64, client::Error> {
+async fn put(client: &Client, key: &str) -> Result<i64, quorate_client::Error> {
     let put = PutRequest { key: key.to_owned().into(), value: vec![7; VALUE_BYTES].into(), ..PutRequest::default() };
     client.put(put).await.map(|answer| answer.header.expect("a header").revision)
 }

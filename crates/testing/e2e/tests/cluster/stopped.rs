@@ -1,7 +1,7 @@
 //! The kernel accepts connections for a paused process, which never responds. Clients with other endpoints skip it.
 
-use client::{Client, Config};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use quorate_client::{Client, Config};
 use rustix::process::Signal;
 use std::time::Duration;
 use testkit::Cluster;
@@ -28,11 +28,11 @@ async fn clients_skip_a_paused_member() {
             client.range_stream(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await?;
             let create =
                 WatchCreateRequest { key: "k".into(), start_revision: written, ..WatchCreateRequest::default() };
-            let response = client.watch(create).next().await?.expect("the watch is open");
+            let response = client.watch(create).recv().await?.expect("the watch is open");
             assert_eq!(response.events.len(), 1);
             let lease = client.lease_grant(LeaseGrantRequest { ttl: 60, id: 0 }).await?.id;
-            client.lease_keep_alive(lease).next().await?.expect("the lease is there");
-            Ok::<_, client::Error>(())
+            client.lease_keep_alive(lease).recv().await?.expect("the lease is there");
+            Ok::<_, quorate_client::Error>(())
         };
         testkit::in_time(&format!("members {which:?}, of which {stopped} is paused"), asked).await.expect("answers");
     }

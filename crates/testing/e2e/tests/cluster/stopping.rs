@@ -69,8 +69,8 @@ async fn a_shutdown_of_all_members_loses_nothing() {
 
 mod timed {
     use super::*;
-    use client::Client;
     use proto::etcdserverpb::PutRequest;
+    use quorate_client::Client;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use testkit::load::Acknowledged;

@@ -1,7 +1,7 @@
 //! A response has the term of the entries that it reflects. Patroni detects a stale member by it.
 
-use client::{Client, Config};
 use proto::etcdserverpb::{RangeRequest, ResponseHeader, WatchCreateRequest};
+use quorate_client::{Client, Config};
 use rustix::process::Signal;
 use std::path::PathBuf;
 use testkit::{Cluster, ELECTIONS, TIMEOUT, http1, in_time, until};
@@ -15,11 +15,11 @@ async fn a_follower_that_catches_up_answers_with_the_term_of_each_revision() {
     let cluster = Cluster::start("terms-catch-up", 3, &[]).await;
     cluster.make_leader(1).await;
     // An unanswered ping must not end the watch while the follower is paused.
-    let patient =
-        Config { keep_alive_time: TIMEOUT, timeout: Some(TIMEOUT), ..Config::to([cluster.members[0].endpoint()]) };
+    let mut patient = Config::to([cluster.members[0].endpoint()]).with_timeout(TIMEOUT);
+    patient.keep_alive_time = TIMEOUT;
     let (follower, leader) = (Client::new(patient).unwrap(), cluster.members[1].client());
     let mut watch = follower.watch_stream(WatchCreateRequest { key: "k".into(), ..Default::default() }).await.unwrap();
-    watch.next().await.unwrap();
+    watch.recv().await.unwrap();
     let write = async || {
         for _ in 0..100 {
             leader.kv().put("k", vec![0; 64 << 10]).await.unwrap();
@@ -42,7 +42,7 @@ async fn a_follower_that_catches_up_answers_with_the_term_of_each_revision() {
     };
     let reads = async { while !is_last(follower.range(stale_read()).await.unwrap().header) {} };
     let statuses = async { while !is_last(follower.status().await.unwrap().header) {} };
-    let events = async { while !is_last(watch.next().await.unwrap().unwrap().header) {} };
+    let events = async { while !is_last(watch.recv().await.unwrap().unwrap().header) {} };
     in_time("the follower catches up", async { tokio::join!(reads, statuses, events) }).await;
 }
 

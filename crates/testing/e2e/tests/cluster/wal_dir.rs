@@ -1,8 +1,8 @@
 //! The write-ahead log on a separate disk: from the first start, moved later, copied, missing, or owned by another member.
 
-use client::Client;
 use offline::Restore;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_client::Client;
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,9 +1,9 @@
 //! Every watcher receives all matching events once and in order, whichever members serve the watch and the writes.
 
-use client::range::prefix_end;
-use client::{Client, WatchStream, Watcher};
 use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
+use quorate_client::range::prefix_end;
+use quorate_client::{Client, WatchStream, Watcher};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use testkit::{Cluster, ELECTIONS};
@@ -28,7 +28,7 @@ async fn delete(client: &Client, key: &str) -> i64 {
 
 /// The next response, with a timeout.
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    let response = testkit::in_time("a response", stream.next()).await;
+    let response = testkit::in_time("a response", stream.recv()).await;
     response.expect("the stream is open").expect("the stream is open")
 }
 
@@ -160,17 +160,17 @@ async fn an_idle_watch_with_progress_notifications_survives_a_compaction_and_a_r
     let client = cluster.client();
     let mut watch = client.watch(WatchCreateRequest { progress_notify: true, start_revision: 1, ..prefix("w/") });
     put(&client, "w/key", "").await;
-    assert_eq!(watch.next().await.expect("a response").expect("an event").events.len(), 1);
+    assert_eq!(watch.recv().await.expect("a response").expect("an event").events.len(), 1);
     put(&client, "elsewhere", "").await;
     let revision = put(&client, "elsewhere", "").await;
     client.compact(CompactionRequest { revision, physical: true }).await.expect("a compaction");
-    let notice = testkit::in_time("a notification", watch.next()).await.expect("a response").expect("progress");
+    let notice = testkit::in_time("a notification", watch.recv()).await.expect("a response").expect("progress");
     assert_eq!((notice.events.len(), notice.header.expect("a header").revision), (0, revision));
     cluster.members[0].terminate().await;
     cluster.start_all();
     cluster.leader().await;
     put(&cluster.client(), "w/key", "").await;
-    let resumed = testkit::in_time("the event", watch.next()).await.expect("a response").expect("an event");
+    let resumed = testkit::in_time("the event", watch.recv()).await.expect("a response").expect("an event");
     assert_eq!((resumed.canceled, resumed.events.len()), (false, 1));
 }
 
@@ -269,7 +269,7 @@ async fn a_watch_outlives_its_member() {
         let mut seen: BTreeMap<String, i64> = BTreeMap::new();
         let mut last = 0;
         loop {
-            let response = watcher.next().await.expect("the watch is open").expect("the watch is open");
+            let response = watcher.recv().await.expect("the watch is open").expect("the watch is open");
             for event in response.events {
                 let kv = event.kv.expect("an event has a key");
                 assert!(kv.mod_revision > last, "revision {} after {last}", kv.mod_revision);
@@ -303,14 +303,14 @@ async fn watch_until_there_is_no_leader() -> Duration {
     let client = cluster.members[0].client().with_require_leader();
     let mut stream = testkit::until("the watch is created", async || {
         let mut stream = client.watch_stream(prefix("w/")).await.ok()?;
-        assert!(stream.next().await.ok()?.expect("the stream is open").created);
+        assert!(stream.recv().await.ok()?.expect("the stream is open").created);
         Some(stream)
     })
     .await;
     cluster.members[1].kill();
     cluster.members[2].kill();
     let killed = Instant::now();
-    let ended = testkit::in_time("the end of the stream", stream.next()).await;
+    let ended = testkit::in_time("the end of the stream", stream.recv()).await;
     assert_eq!(ended.expect_err("no leader").to_string(), "etcdserver: no leader");
     killed.elapsed()
 }

@@ -1,9 +1,9 @@
 //! The alerting rules and the dashboard of `deploy/monitoring`, with a real Prometheus. Grafana is not run.
 
 use crate::release::deployment;
-use client::{Client, Config, Pair, Tls};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use quorate_client::{Client, Config};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -11,7 +11,9 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use syntax::go::query::escape_value;
+use testkit::certificates::client_tls;
 use testkit::{Cluster, Member, Process, command, http1, in_time, manual, our_program, ours, project_root, until};
+use tls::Pair;
 use tokio::task::JoinSet;
 
 /// The name of the scrape job. The rules accept any name that contains `etcd`.
@@ -145,8 +147,8 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> Cluster {
     // A client's certificate has a series once it has been used.
     let admin = cluster.directory.join("new/admin");
     let pair = Pair { certificate: admin.join("cert.pem"), key: admin.join("key.pem") };
-    let tls = Tls { authorities: Some(admin.join("ca.pem")), pair: Some(pair), ..Tls::default() };
-    let client = Client::new(Config { tls: Some(tls), ..Config::to([secure]) }).expect("the files are valid");
+    let tls = client_tls(admin.join("ca.pem"), &pair);
+    let client = Client::new(Config::to([secure]).with_tls(tls)).expect("the files are valid");
     until("the secure port answers", async || client.status().await.ok()).await;
     cluster
 }
@@ -194,7 +196,7 @@ async fn send_requests(client: Client, is_stopped: Arc<AtomicBool>) {
         client.lease_keep_alive_once(lease).await.expect("a renewal");
         client.lease_revoke(lease).await.expect("a revocation");
         client.put(PutRequest { key: "key".into(), ..Default::default() }).await.expect("a put");
-        in_time("a response of the watch", watcher.next()).await.expect("the watch continues");
+        in_time("a response of the watch", watcher.recv()).await.expect("the watch continues");
         let range = |revision| RangeRequest { key: "key".into(), revision, ..Default::default() };
         client.range(range(0)).await.expect("a range");
         client.range(range(i64::MAX)).await.expect_err("the revision is in the future");

@@ -4,8 +4,8 @@ mod deletions;
 
 use crate::archive::support::{Archive, FAST, compact, endpoints, keys_at, moment, put, revision, text};
 use crate::inspect::support::{PATIENT, ROOT, Ran, command, enable_auth, etcdctl, start};
-use client::Client;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
+use quorate_client::Client;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -83,7 +83,7 @@ fn line(flags: &str) -> String {
     format!("restore-namespace shop --pause=0s {flags}").trim_end().to_owned()
 }
 
-fn path(kv: &client::KeyValue) -> String {
+fn path(kv: &quorate_client::KeyValue) -> String {
     String::from_utf8_lossy(&kv.key).trim_start_matches("/registry/").to_owned()
 }
 

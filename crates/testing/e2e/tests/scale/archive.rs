@@ -1,8 +1,8 @@
 //! The memory of the archiver, with a large database, full load and an outage of its store.
 
 use crate::memory;
-use client::Client;
 use proto::etcdserverpb::CompactionRequest;
+use quorate_client::Client;
 use std::time::Duration;
 use testkit::archiver::{Archiver, toggle_outage};
 use testkit::{Process, command, ours};

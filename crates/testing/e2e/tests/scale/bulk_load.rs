@@ -1,8 +1,8 @@
 //! Bulk loading.
 
-use client::Client;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
+use quorate_client::Client;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

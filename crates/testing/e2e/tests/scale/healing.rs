@@ -21,7 +21,7 @@ fn report(line: &str) {
 }
 
 /// Returns the revision of the put. An election or a slow sync may fail an attempt.
-async fn put(client: &client::Client, key: String, bytes: usize) -> i64 {
+async fn put(client: &quorate_client::Client, key: String, bytes: usize) -> i64 {
     let put = PutRequest { key: key.into(), value: vec![7; bytes].into(), ..PutRequest::default() };
     testkit::until("a put succeeds", async || Some(client.put(put.clone()).await.ok()?.header?.revision)).await
 }

@@ -2,10 +2,10 @@
 
 use crate::memory::{self, MIB};
 use crate::{bulk_load, full_range, slow};
-use client::Client;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
+use quorate_client::Client;
 use std::time::{Duration, Instant};
 use testkit::http2::{Client as RawClient, Reader};
 use testkit::{Member, in_time};
@@ -45,7 +45,7 @@ fn value(number: usize) -> Vec<u8> {
 fn all() -> RangeRequest {
     RangeRequest {
         key: "many/".into(),
-        range_end: client::range::prefix_end(b"many/"),
+        range_end: quorate_client::range::prefix_end(b"many/"),
         serializable: true,
         ..RangeRequest::default()
     }

@@ -2,9 +2,9 @@
 
 use crate::memory::MIB;
 use crate::{bulk_load, memory};
-use client::Client;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use proto::mvccpb::event::EventType;
+use quorate_client::Client;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ fn key(number: usize) -> String {
 async fn count(client: &Client) -> i64 {
     let range = RangeRequest {
         key: "leased/".into(),
-        range_end: client::range::prefix_end(b"leased/"),
+        range_end: quorate_client::range::prefix_end(b"leased/"),
         count_only: true,
         ..RangeRequest::default()
     };
@@ -42,12 +42,12 @@ async fn many_leases_expire_in_the_same_second() {
     let client = cluster.client();
     let watch = WatchCreateRequest {
         key: "leased/".into(),
-        range_end: client::range::prefix_end(b"leased/"),
+        range_end: quorate_client::range::prefix_end(b"leased/"),
         filters: vec![0],
         ..WatchCreateRequest::default()
     };
     let mut watching = client.watch_stream(watch).await.expect("a stream");
-    assert!(in_time("a watch", watching.next()).await.expect("the watch succeeds").expect("a response").created);
+    assert!(in_time("a watch", watching.recv()).await.expect("the watch succeeds").expect("a response").created);
 
     let begun = Instant::now();
     // The earliest time at which each may expire, in milliseconds since `begun`.
@@ -99,7 +99,7 @@ async fn many_leases_expire_in_the_same_second() {
     let mut last_end = Duration::ZERO;
     let mut left = leases;
     while left > 0 {
-        let response = in_time("the end of a lease", watching.next())
+        let response = in_time("the end of a lease", watching.recv())
             .await
             .expect("the watch succeeds")
             .expect("the stream is open");

@@ -2,8 +2,8 @@
 
 use crate::memory::{self, MIB};
 use crate::watchers::{WATCHERS_PER_STREAM, open_stream};
-use client::{Client, WatchStream};
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest};
+use quorate_client::{Client, WatchStream};
 use std::time::Instant;
 use testkit::{TIMEOUT, in_time};
 
@@ -18,7 +18,7 @@ const VALUE_BYTES: usize = 512;
 const WRITING_BYTES: u64 = 64 * MIB;
 
 fn prefix(name: String) -> WatchCreateRequest {
-    let range_end = client::range::prefix_end(name.as_bytes());
+    let range_end = quorate_client::range::prefix_end(name.as_bytes());
     WatchCreateRequest { key: name.into(), range_end, ..WatchCreateRequest::default() }
 }
 
@@ -38,7 +38,7 @@ async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
     let mut next = first;
     while next <= last {
         let response =
-            in_time("an event", stream.next()).await.expect("the stream has no error").expect("the stream is open");
+            in_time("an event", stream.recv()).await.expect("the stream has no error").expect("the stream is open");
         assert!(!response.canceled, "{response:?}");
         for event in response.events {
             assert_eq!(event.kv.expect("an event has a key").mod_revision, next);
@@ -84,12 +84,12 @@ async fn ten_thousand_watchers_of_other_prefixes_do_not_block_writes() {
     let begun = Instant::now();
     let create = prefix("late/".to_owned());
     let mut late = in_time("a stream", writer.watch_stream(create)).await.expect("a stream");
-    let created = in_time("a watch", late.next()).await.expect("the stream has no error").expect("a response");
+    let created = in_time("a watch", late.recv()).await.expect("the stream has no error").expect("a response");
     assert!(created.created && created.header.expect("a header").revision == last);
     let put = PutRequest { key: "late/1".into(), value: "v".into(), ..PutRequest::default() };
     writer.put(put).await.expect("a put");
     let response =
-        in_time("an event", late.next()).await.expect("the stream has no error").expect("the stream is open");
+        in_time("an event", late.recv()).await.expect("the stream has no error").expect("the stream is open");
     println!("a new watch got its first event after {:?}", begun.elapsed());
     assert_eq!(response.events.len(), 1);
     assert_eq!(response.events[0].kv.as_ref().expect("a key").mod_revision, last + 1);

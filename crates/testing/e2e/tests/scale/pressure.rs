@@ -46,7 +46,7 @@ async fn writes_that_wait_for_their_turn_time_out_without_a_leader() {
     client.put(PutRequest { key: "after".into(), ..PutRequest::default() }).await.expect("a put");
     let range = RangeRequest {
         key: "pressed/".into(),
-        range_end: client::range::prefix_end(b"pressed/"),
+        range_end: quorate_client::range::prefix_end(b"pressed/"),
         count_only: true,
         ..RangeRequest::default()
     };

@@ -2,9 +2,9 @@
 
 use crate::memory::{self, MIB};
 use crate::slow;
-use client::{Client, WatchStream};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use quorate_client::{Client, WatchStream};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use testkit::http2::{Reader, frame};
@@ -53,7 +53,7 @@ pub async fn open_stream(client: Client, create: impl Fn(usize) -> WatchCreateRe
         if number > 0 {
             stream.create(create(number)).await;
         }
-        let created = in_time("a watch", stream.next()).await.expect("the stream has no error").expect("a response");
+        let created = in_time("a watch", stream.recv()).await.expect("the stream has no error").expect("a response");
         assert!(created.created && !created.canceled);
     }
     stream
@@ -63,7 +63,7 @@ async fn read_all(mut stream: WatchStream, first: i64, last: i64) {
     let mut cursors = Cursors::default();
     while !cursors.is_complete(last) {
         let response =
-            in_time("an event", stream.next()).await.expect("the stream has no error").expect("the stream is open");
+            in_time("an event", stream.recv()).await.expect("the stream has no error").expect("the stream is open");
         cursors.take(&response, first);
     }
 }

@@ -3,9 +3,9 @@
 use crate::backup::Image;
 use crate::backup::compare::differences;
 use crate::backup::expected::all_at;
-use client::{Client, Result};
 use proto::etcdserverpb::{CompactionRequest, HashKvResponse, MemberListRequest};
 use proto::mvccpb::KeyValue;
+use quorate_client::{Client, Result};
 use sim::model::Model;
 use std::collections::BTreeSet;
 

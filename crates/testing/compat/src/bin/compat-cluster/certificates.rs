@@ -4,11 +4,11 @@
 //! always sets one, so it is not used here.
 
 use anyhow::Result;
-use client::Pair;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair};
 use std::fs;
 use std::path::{Path, PathBuf};
+use testkit::certificates::Pair;
 
 /// The PEM files.
 pub struct Files {

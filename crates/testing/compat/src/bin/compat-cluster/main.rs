@@ -7,13 +7,14 @@ mod certificates;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
-use client::Tls;
 use proto::etcdserverpb::RangeRequest;
+use quorate_client::Tls;
 use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
+use testkit::certificates::client_tls;
 use testkit::{Member, POLL, Ports, Process, TIMEOUT, command, log};
 
 const MEMBERS: usize = 3;
@@ -86,11 +87,7 @@ async fn main() -> Result<ExitCode> {
 
 fn start(arguments: &Arguments, ports: &Ports) -> Result<Vec<Member>> {
     let files = arguments.tls.then(|| certificates::make(&arguments.directory)).transpose()?;
-    let tls = files.as_ref().map(|files| Tls {
-        authorities: Some(files.authority.clone()),
-        pair: Some(files.client.clone()),
-        ..Tls::default()
-    });
+    let tls = files.as_ref().map(|files| client_tls(&files.authority, &files.client));
     let mut members =
         Member::initial_members(vec![arguments.etcd.clone(); MEMBERS], &arguments.directory, ports, tls.as_ref());
     for member in &mut members {

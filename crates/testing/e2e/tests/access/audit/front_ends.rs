@@ -4,10 +4,11 @@ use super::fixture::{Audited, DENIED, only};
 use super::log::Log;
 use crate::permissions::requests::PASSWORD;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use client::{Client, Config, Connector, Tls};
+use quorate_client::internal::Connector;
+use quorate_client::{Client, Config, Tls};
 use serde_json::json;
 use std::process::Command;
-use testkit::certificates::Certificates;
+use testkit::certificates::{Certificates, client_tls};
 use testkit::http1::{self, request};
 use testkit::{Cluster, Member, Ports, TIMEOUT, command, new_directory, our_program, v2};
 
@@ -115,10 +116,9 @@ async fn a_unix_socket_has_no_address() {
 async fn a_certificate_names_the_user_and_refused_handshakes_are_recorded() {
     let (directory, ports, mut log) = (new_directory("audit-tls"), Ports::reserve(), Log::new());
     let files = Certificates::make(&directory);
-    let tls = |pair: Option<&client::Pair>| Tls {
-        authorities: Some(files.authority.clone()),
-        pair: pair.cloned(),
-        ..Tls::default()
+    let tls = |pair: Option<&tls::Pair>| match pair {
+        Some(pair) => client_tls(&files.authority, pair),
+        None => Tls::default().with_authorities(&files.authority),
     };
     let members = Member::initial_members(vec![our_program()], &directory, &ports, Some(&tls(Some(&files.good))));
     let mut cluster = Cluster { directory, members, ports };
@@ -169,8 +169,9 @@ async fn a_certificate_names_the_user_and_refused_handshakes_are_recorded() {
     log.expect(json!({"call": "KV.Range", "user": "friend", "error": DENIED, "certificate_serial": serial})).await;
     assert_eq!(post(member.client_url(), Some(&files.good)).await, Some(400), "the gateway refuses a common name");
     log.expect(json!({"via": "http", "call": "Request", "result": "refused", "certificate_serial": serial})).await;
-    let credentials = Some(client::Credentials::User { name: "root".into(), password: PASSWORD.into() });
-    let config = Config { tls: member.tls.clone(), credentials, ..Config::to([member.client_url()]) };
+    let mut config =
+        Config::to([member.client_url()]).with_credentials(quorate_client::Credentials::user("root", PASSWORD));
+    config.tls = member.tls.clone();
     Client::new(config).expect("valid files").log_in().await.expect("the password is right");
     log.expect(json!({"call": "Auth.Authenticate", "user": "root", "certificate": "friend"})).await;
     log.finish(&mut cluster.members[0]).await;

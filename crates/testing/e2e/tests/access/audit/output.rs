@@ -1,8 +1,8 @@
 //! Rotation, and outputs that block, fail or cannot be opened.
 
 use super::log::{Log, parse};
-use client::{Op, Txn};
 use futures_util::future::join_all;
+use quorate_client::{Op, Txn};
 use rustix::fs::{CWD, Mode, OFlags};
 use serde_json::Value;
 use std::fs::File;

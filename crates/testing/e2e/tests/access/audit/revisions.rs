@@ -64,7 +64,7 @@ async fn history(cluster: &Cluster) -> BTreeMap<i64, Vec<String>> {
     let all = WatchCreateRequest { key: bytes("\0"), range_end: bytes("\0"), start_revision: 2, ..Default::default() };
     let (mut stream, mut history) = (client.watch_stream(all).await.expect("a watch"), BTreeMap::<_, Vec<_>>::new());
     while !history.contains_key(&last) {
-        let response = in_time("events", stream.next()).await.expect("no error").expect("the stream is open");
+        let response = in_time("events", stream.recv()).await.expect("no error").expect("the stream is open");
         for kv in response.events.into_iter().filter_map(|event| event.kv).filter(|kv| kv.mod_revision <= last) {
             history.entry(kv.mod_revision).or_default().push(String::from_utf8_lossy(&kv.key).into_owned());
         }

@@ -13,7 +13,7 @@ use testkit::{command, in_time};
 async fn save(fixture: &Fixture, file: &Path) {
     let mut snapshot = fixture.client(0, "root").snapshot().await.expect("a snapshot");
     let mut bytes = Vec::new();
-    while let Some(part) = in_time("a snapshot", snapshot.next()).await.expect("the snapshot continues") {
+    while let Some(part) = in_time("a snapshot", snapshot.recv()).await.expect("the snapshot continues") {
         bytes.extend_from_slice(&part.blob);
     }
     std::fs::write(file, bytes).expect("the directory can be written");

@@ -2,12 +2,13 @@
 
 use super::fixture::{Fixture, ours};
 use super::session::{Refusal, put, range};
-use client::{Client, Config, Credentials, Tls};
 use proto::authpb::UserAddOptions;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::AuthUserAddRequest;
 use proto::methods::path;
+use quorate_client::{Client, Config, Credentials, Tls};
 use socket::Socket;
+use testkit::certificates::client_tls;
 use testkit::{TIMEOUT, http1, v2};
 use tls::{Authority, ClientSettings};
 
@@ -44,7 +45,10 @@ impl Secured {
         let pair = Some(self.authority.sign(common_name, &[]).expect("a certificate"));
         let mut config = Config::to([&self.url]);
         config.timeout = Some(TIMEOUT);
-        config.tls = Some(Tls { authorities: Some(self.authority.certificate()), pair, ..Tls::default() });
+        config.tls = Some(match pair {
+            Some(pair) => client_tls(self.authority.certificate(), &pair),
+            None => Tls::default().with_authorities(self.authority.certificate()),
+        });
         config.credentials = token.map(|token| Credentials::Token(token.into()));
         let client = Client::new(config).expect("a client");
         let written = client.put(put(name)).await.map(drop);

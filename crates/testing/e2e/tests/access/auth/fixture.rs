@@ -2,9 +2,9 @@
 
 use super::secrets::{self, Audit, Leak, SIGNING_KEY, password};
 use super::session::{Refusal, Session};
-use client::{Client, Config, Credentials};
 use proto::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
 use proto::methods::path;
+use quorate_client::{Client, Config, Credentials};
 use std::path::PathBuf;
 use std::rc::Rc;
 use testkit::{Cluster, STABLE_ELECTION, TIMEOUT, http1};
@@ -141,7 +141,7 @@ impl Fixture {
     pub fn client(&self, number: usize, user: &str) -> Client {
         let mut config = Config::to([self.cluster.members[number].client_url()]);
         config.timeout = Some(TIMEOUT);
-        config.credentials = Some(Credentials::User { name: user.into(), password: password(user) });
+        config.credentials = Some(Credentials::user(user, password(user)));
         Client::new(config).expect("the endpoint is well-formed")
     }
 

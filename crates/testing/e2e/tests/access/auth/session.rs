@@ -1,11 +1,11 @@
 //! Calls to one member with a fixed token. Unlike the client library, a session never logs in again.
 
 use super::secrets::{Audit, VALUE, key, password};
-use client::range::prefix_end;
 use prost::Message;
 use proto::authpb::{Permission, permission};
 use proto::etcdserverpb::*;
 use proto::methods::path;
+use quorate_client::range::prefix_end;
 use std::rc::Rc;
 use testkit::{Member, grpc};
 use tonic::transport::Channel;

@@ -18,7 +18,7 @@ use testkit::{http1, until};
 /// Permits alice a key, or a directory if the path ends with a slash.
 pub async fn grant(root: &Session, kind: Type, path: &str) {
     let key = format!("/quorate/v2/keys{path}");
-    let range_end = if path.ends_with('/') { client::range::prefix_end(key.as_bytes()) } else { Bytes::new() };
+    let range_end = if path.ends_with('/') { quorate_client::range::prefix_end(key.as_bytes()) } else { Bytes::new() };
     let perm = Some(Permission { perm_type: kind.into(), key: key.into(), range_end });
     root.change(path::ROLE_GRANT_PERMISSION, AuthRoleGrantPermissionRequest { name: "alice".into(), perm }).await;
 }

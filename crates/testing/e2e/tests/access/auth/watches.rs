@@ -2,8 +2,8 @@
 
 use super::fixture::{Fixture, ours};
 use super::secrets::{key, password};
-use client::{Client, WatchStream};
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use quorate_client::{Client, WatchStream};
 use testkit::in_time;
 
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
@@ -13,7 +13,7 @@ fn create(name: &str, watch_id: i64) -> WatchCreateRequest {
 }
 
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    in_time("a watch response", stream.next()).await.expect("no error").expect("the stream is open")
+    in_time("a watch response", stream.recv()).await.expect("no error").expect("the stream is open")
 }
 
 /// Opens a stream with the watch 1.

@@ -2,15 +2,16 @@
 
 mod host;
 
-use client::{Client, Credentials, Tls};
 use etcd::{Failure, LocalCluster, Server, StartError};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use quorate_client::{Client, Credentials};
 use rustix::io::Errno;
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
+use testkit::certificates::unverified_tls;
 use testkit::{ELECTIONS, http1, until, v2};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
@@ -29,7 +30,7 @@ async fn single(data: &Path, more: &[&str]) -> Server {
 }
 
 fn client(server: &Server) -> Client {
-    Client::new(client::Config::to(server.client_urls())).unwrap()
+    Client::new(quorate_client::Config::to(server.client_urls())).unwrap()
 }
 
 fn port(urls: &[String]) -> u16 {
@@ -96,21 +97,20 @@ fn repeated_shutdowns_with_tls_logins_and_open_connections_release_everything() 
         cluster.ready().await.unwrap();
         let first = cluster.member(0).unwrap();
         assert!([first.client_urls(), first.peer_urls()].iter().all(|urls| urls[0].starts_with("https://")));
-        let tls = Some(Tls { skip_verification: true, ..Tls::default() });
-        let mut config = client::Config { tls, ..client::Config::to(first.client_urls()) };
+        let mut config = quorate_client::Config::to(first.client_urls()).with_tls(unverified_tls());
         let admin = Client::new(config.clone()).unwrap();
         admin.user_add("root", "secret").await.unwrap();
         admin.user_grant_role("root", "root").await.unwrap();
         admin.auth_enable().await.unwrap();
-        config.credentials = Some(Credentials::User { name: "root".into(), password: "secret".into() });
+        config.credentials = Some(Credentials::user("root", "secret"));
         for _ in 0..3 {
             let root = Client::new(config.clone()).unwrap();
             let mut watch =
                 root.watch_stream(WatchCreateRequest { key: "k".into(), ..Default::default() }).await.unwrap();
-            assert!(watch.next().await.unwrap().unwrap().created);
+            assert!(watch.recv().await.unwrap().unwrap().created);
             let _handshake = TcpStream::connect(("127.0.0.1", port(&config.endpoints))).unwrap();
             cluster.stop(0).await.unwrap();
-            assert!(watch.next().await.is_err());
+            assert!(watch.recv().await.is_err());
             cluster.restart(0).await.unwrap();
             cluster.ready().await.unwrap();
         }
@@ -127,7 +127,7 @@ fn a_leader_with_a_failed_sync_is_replaced_and_can_start_again() {
         let client_of_failing = client(failing);
         let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
         let mut watch = client_of_failing.watch_stream(create).await.unwrap();
-        assert!(watch.next().await.unwrap().unwrap().created);
+        assert!(watch.recv().await.unwrap().unwrap().created);
         let lease = client_of_failing.lease_grant(LeaseGrantRequest { id: 0, ttl: 600 }).await.unwrap().id;
         client_of_failing.lease_keep_alive_once(lease).await.unwrap();
 
@@ -144,7 +144,7 @@ fn a_leader_with_a_failed_sync_is_replaced_and_can_start_again() {
         );
         let renewal = tokio::time::timeout(Duration::from_millis(300), with_timeout.lease_keep_alive_once(lease));
         assert!(!matches!(renewal.await, Ok(Ok(_))), "no renewal is confirmed");
-        assert!(watch.next().await.is_err(), "no event is sent");
+        assert!(watch.recv().await.is_err(), "no event is sent");
         until_closed(failing).await;
         assert!(matches!(cluster.stop(index).await, Err(Failure::Disk(_))));
         assert_eq!(disk.affected_calls(), 1, "the sync is not retried");
@@ -318,7 +318,7 @@ fn a_panic_becomes_a_failure() {
         // With `Embedded`, a panic in a connection ends only that connection.
         let config = config(directory, &["--enable-pprof"]);
         let member = std::thread::spawn(move || etcd::embed::Embedded::start(&config)).join().unwrap().unwrap();
-        let connect = || Client::new(client::Config::to([member.address().to_string()])).unwrap();
+        let connect = || Client::new(quorate_client::Config::to([member.address().to_string()])).unwrap();
         assert_eq!(http1::get(member.address().port(), "/debug/pprof/cmdline").await.status, 200);
         *FILE.lock().unwrap() = Some("rpc/snapshot.rs");
         let doomed = connect();

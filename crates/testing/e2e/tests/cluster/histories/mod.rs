@@ -29,7 +29,7 @@ async fn write(member: &Member, prefix: &str, count: usize) {
 
 /// The number of keys below `prefix` in the member's own store.
 async fn stored(member: &Member, prefix: &'static str) -> usize {
-    let range_end = client::range::prefix_end(prefix.as_bytes());
+    let range_end = quorate_client::range::prefix_end(prefix.as_bytes());
     let range = RangeRequest { key: prefix.into(), range_end, serializable: true, ..RangeRequest::default() };
     until("a range succeeds", async || member.client().range(range.clone()).await.ok()).await.kvs.len()
 }

@@ -1,10 +1,10 @@
 //! Plain calls, transactions, listings, watches and the kinds of their errors.
 
 use super::{Programs, compact, failure, session, start};
-use client::CompareResult::{Equal, Greater, Less};
-use client::authpb::{Permission, permission};
-use client::etcdserverpb::RangeRequest;
-use client::{Client, Compare, Config, Credentials, ErrorKind, EventType, Op, Result, Tls};
+use quorate_client::CompareResult::{Equal, Greater, Less};
+use quorate_client::authpb::{Permission, permission};
+use quorate_client::etcdserverpb::RangeRequest;
+use quorate_client::{Client, Compare, Config, Credentials, ErrorKind, EventType, Op, Result, Tls};
 use testkit::{Cluster, certificates};
 
 pub async fn plain_calls_and_transactions(programs: Programs) -> Result<()> {
@@ -48,7 +48,9 @@ pub async fn plain_calls_and_transactions(programs: Programs) -> Result<()> {
 pub async fn a_listing_has_one_revision_and_its_watch_follows(programs: Programs) -> Result<()> {
     let (_cluster, client) = start(programs, 1).await;
     // Not even the first page fits into a response.
-    let kv = Client::new(Config { response_bytes_max: 2000, ..Config::to(client.endpoints()) })?.kv();
+    let mut config = Config::to(client.endpoints());
+    config.response_bytes_max = 2000;
+    let kv = Client::new(config)?.kv();
     let keys: Vec<String> = (0..100).map(|number| format!("k/{number:02}")).collect();
     keys.iter().fold(client.kv().txn(), |txn, key| txn.then(Op::put(key, [0; 100]))).commit().await?;
     // The watch also receives the listed revision, which must fit.
@@ -56,19 +58,19 @@ pub async fn a_listing_has_one_revision_and_its_watch_follows(programs: Programs
     let (mut listing, mut late) = (kv.list("k/").await?, kv.list("k/").await?);
     kv.txn().then(Op::put("k/00", "")).then(Op::delete("k/99")).then(Op::put("l", "")).commit().await?;
     for key in &keys {
-        assert_eq!(listing.next().await?.unwrap().key, key);
+        assert_eq!(listing.recv().await?.unwrap().key, key);
     }
-    assert_eq!((listing.next().await?, listing.count(), listing.revision()), (None, 100, filled));
-    let events = listing.watch().next().await?;
+    assert_eq!((listing.recv().await?, listing.key_count(), listing.revision()), (None, 100, filled));
+    let events = listing.watch().recv().await?;
     assert_eq!(events.iter().map(|event| event.r#type()).collect::<Vec<_>>(), [EventType::Put, EventType::Delete]);
 
     // An error is never followed by an end that looks complete.
     compact(&client).await?;
-    while let Ok(Some(_)) = late.next().await {}
+    while let Ok(Some(_)) = late.recv().await {}
     let mut events = late.watch();
     for _ in 0..2 {
-        assert_eq!(failure(late.next()).await, Some(ErrorKind::Compacted));
-        assert_eq!(failure(events.next()).await, Some(ErrorKind::Compacted));
+        assert_eq!(failure(late.recv()).await, Some(ErrorKind::Compacted));
+        assert_eq!(failure(events.recv()).await, Some(ErrorKind::Compacted));
     }
     assert_eq!(failure(client.list(RangeRequest { limit: 1, ..Default::default() })).await, Some(ErrorKind::Config));
     Ok(())
@@ -79,14 +81,14 @@ pub async fn a_compaction_hides_no_delete(programs: Programs) -> Result<()> {
     let kv = client.kv();
     let written = kv.put("a", "").await?;
     let (listing, mut resumed) = (kv.list("a").await?, kv.watch("a", written));
-    resumed.next().await?;
+    resumed.recv().await?;
     cluster.kill_all();
     cluster.start_all();
     cluster.leader().await;
     kv.delete("a").await?;
     client.compact(super::CompactionRequest { revision: written + 1, physical: true }).await?;
     for mut events in [listing.watch(), resumed] {
-        assert_eq!(failure(events.next()).await, Some(ErrorKind::Compacted));
+        assert_eq!(failure(events.recv()).await, Some(ErrorKind::Compacted));
     }
     Ok(())
 }
@@ -94,9 +96,9 @@ pub async fn a_compaction_hides_no_delete(programs: Programs) -> Result<()> {
 pub async fn tls_with_users(programs: Programs) -> Result<()> {
     let mut cluster = Cluster::plan_of("library-tls", vec![programs("etcd")], &["--bcrypt-cost", "4"]);
     let authority = certificates::authority(&cluster.directory);
-    let tls = Some(Tls { authorities: Some(authority.certificate()), ..Tls::default() });
+    let tls = Tls::default().with_authorities(authority.certificate());
     let member = &mut cluster.members[0];
-    member.tls = tls.clone();
+    member.tls = Some(tls.clone());
     let url = member.client_url();
     member.flags(&["--listen-client-urls", &url, "--advertise-client-urls", &url]);
     member.arguments.extend(certificates::flags("", &certificates::sign(&authority, "member", &["127.0.0.1"])));
@@ -107,25 +109,24 @@ pub async fn tls_with_users(programs: Programs) -> Result<()> {
         anonymous.role_add(name).await?;
         anonymous.user_grant_role(name, name).await?;
     }
-    let (key, range_end) = client::range::range_of(b"app/", true);
+    let (key, range_end) = quorate_client::range::prefix_range(b"app/");
     let permission = Permission { key, range_end, perm_type: permission::Type::Readwrite.into() };
     anonymous.role_grant_permission("app", permission).await?;
     anonymous.auth_enable().await?;
     let user = |password: &str| {
-        let credentials = Some(Credentials::User { name: "app".into(), password: password.into() });
-        Client::new(Config { tls: tls.clone(), credentials, ..Config::to([&url]) })
+        Client::new(Config::to([&url]).with_tls(tls.clone()).with_credentials(Credentials::user("app", password)))
     };
 
     assert_eq!(failure(anonymous.kv().get("app/a")).await, Some(ErrorKind::Unauthenticated));
     assert_eq!(failure(user("wrong")?.kv().list("app/")).await, Some(ErrorKind::AuthFailed));
     let client = user("secret")?;
     let session = session(&client).await;
-    assert_eq!(failure(client.kv().watch("other", 0).next()).await, Some(ErrorKind::PermissionDenied));
-    assert_eq!(failure(client.election("other").observe().next()).await, Some(ErrorKind::PermissionDenied));
+    assert_eq!(failure(client.kv().watch("other", 0).recv()).await, Some(ErrorKind::PermissionDenied));
+    assert_eq!(failure(client.election("other").observe().recv()).await, Some(ErrorKind::PermissionDenied));
     assert_eq!(failure(session.try_lock("other")).await, Some(ErrorKind::PermissionDenied));
     let mut events = client.kv().list("app/").await?.watch();
     let guard = session.lock("app/lock").await?;
-    assert_eq!(events.next().await?[0].kv.as_ref().unwrap().key, guard.key());
+    assert_eq!(events.recv().await?[0].kv.as_ref().unwrap().key, guard.key());
     guard.unlock().await?;
     session.close().await
 }

@@ -3,8 +3,8 @@
 mod keys;
 mod queues;
 
-use client::etcdserverpb::CompactionRequest;
-use client::{Client, ErrorKind, Session};
+use quorate_client::etcdserverpb::CompactionRequest;
+use quorate_client::{Client, ErrorKind, Session};
 use std::path::PathBuf;
 use std::time::Duration;
 use testkit::{Cluster, ELECTIONS};
@@ -64,13 +64,13 @@ async fn session(client: &Client) -> Session {
 }
 
 /// Compacts the current revision and the next one.
-async fn compact(client: &Client) -> client::Result<()> {
+async fn compact(client: &Client) -> quorate_client::Result<()> {
     client.kv().put("filler", "").await?;
     let revision = client.kv().put("filler", "").await?;
     client.compact(CompactionRequest { revision, physical: true }).await.map(drop)
 }
 
 /// The kind of the error. The bound checks that the future can be spawned.
-async fn failure<T>(call: impl Future<Output = client::Result<T>> + Send) -> Option<ErrorKind> {
+async fn failure<T>(call: impl Future<Output = quorate_client::Result<T>> + Send) -> Option<ErrorKind> {
     call.await.err().map(|error| error.kind())
 }

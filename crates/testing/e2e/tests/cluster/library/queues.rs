@@ -1,10 +1,10 @@
 //! Sessions, locks and elections.
 
 use super::{Programs, compact, failure, session, start};
-use client::{Client, Compare, ErrorKind, MutexGuard, Result, Session};
 use futures_util::FutureExt;
 use proto::methods::path;
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
+use quorate_client::{Client, Compare, ErrorKind, MutexGuard, Result, Session};
 use rustix::process::Signal;
 use std::time::Duration;
 use testkit::{Process, command, disappears, grpc, keys_below, until};
@@ -58,7 +58,7 @@ pub async fn dropping_leaves_no_key(programs: Programs) -> Result<()> {
 
     // A future is dropped before the response to its write, and another while it waits.
     assert!(session.campaign("m", "").now_or_never().is_none());
-    client.kv().watch_prefix("m/", guard.revision() + 1).next().await?;
+    client.kv().watch_prefix("m/", guard.revision() + 1).recv().await?;
     keys_below(&client, "m/", 1).await;
     let waiting = spawn_lock(&session);
     keys_below(&client, "m/", 2).await;
@@ -148,18 +148,18 @@ pub async fn an_election_is_observed(programs: Programs) -> Result<()> {
     let (session, election) = (session(&client).await, client.election("e"));
     let mut observer = election.observe();
     assert_eq!(election.leader().await?, None);
-    let (seen, first) = tokio::try_join!(observer.next(), session.campaign("e", "one"))?;
+    let (seen, first) = tokio::try_join!(observer.recv(), session.campaign("e", "one"))?;
     assert_eq!((&seen.key[..], seen.create_revision), (first.key(), first.revision()));
     first.proclaim("two").await?;
     first.proclaim("three").await?;
-    assert_eq!([observer.next().await?.value, observer.next().await?.value], ["two", "three"]);
+    assert_eq!([observer.recv().await?.value, observer.recv().await?.value], ["two", "three"]);
     let (second, ()) = tokio::try_join!(session.campaign("e", "four"), first.resign())?;
-    assert_eq!(observer.next().await?.value, "four");
+    assert_eq!(observer.recv().await?.value, "four");
 
     // The observer's watch of the new leader starts after the compaction.
     second.proclaim("five").await?;
     compact(&client).await?;
-    assert_eq!(observer.next().await?.value, "five");
+    assert_eq!(observer.recv().await?.value, "five");
 
     let kv = client.kv();
     assert!(tokio::join!(second.lost(), kv.delete(second.key())).1?);

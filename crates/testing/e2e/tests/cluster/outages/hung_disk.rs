@@ -115,13 +115,13 @@ async fn a_watch_stays_if_its_password_has_changed() {
     let mut new = open_watch(&logged_in(member, "new")).await;
     disk.hang(&member.data);
     logged_in(&cluster.members[1], "new").put(put("k")).await.unwrap();
-    in_time("the end", new.next()).await.unwrap_err();
+    in_time("the end", new.recv()).await.unwrap_err();
     disk.release();
-    assert_eq!(in_time("the event", old.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", old.recv()).await.unwrap().unwrap().events.len(), 1);
 }
 
 /// Stalls the first member before `last` is called with the others. Returns a watch with a local token of that member.
-async fn watch_after(cluster: &Cluster, disk: &SlowDisk, last: impl FnOnce(Etcdctl)) -> client::WatchStream {
+async fn watch_after(cluster: &Cluster, disk: &SlowDisk, last: impl FnOnce(Etcdctl)) -> quorate_client::WatchStream {
     enable_auth(&cluster.members);
     let member = &cluster.members[0];
     let mut health = Health::watch(member).await;
@@ -141,7 +141,7 @@ async fn a_local_token_for_an_old_password_gets_no_later_event() {
     };
     let mut stream = watch_after(&cluster, &disk, change).await;
     disk.release();
-    let error = in_time("the end", stream.next()).await.unwrap_err();
+    let error = in_time("the end", stream.recv()).await.unwrap_err();
     assert!(error.has_message("etcdserver: invalid auth token"), "{error}");
 }
 
@@ -150,20 +150,20 @@ async fn a_watch_stream_outlasts_its_local_token() {
     let (cluster, disk) = start().await;
     let mut stream = watch_after(&cluster, &disk, |healthy| drop(healthy.succeed(&format!("{ROOT} put k 1")))).await;
     disk.release();
-    assert_eq!(in_time("the event", stream.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", stream.recv()).await.unwrap().unwrap().events.len(), 1);
 
     // Any change of users or roles ends a local token.
     let etcdctl = Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]);
     etcdctl.succeed(&format!("{ROOT} role add unrelated"));
     stream.create(super::watch("other")).await;
-    let second = in_time("the second watch", stream.next()).await.unwrap().unwrap();
+    let second = in_time("the second watch", stream.recv()).await.unwrap().unwrap();
     assert!(second.created && !second.canceled, "{second:?}");
 
     etcdctl.change_password("root");
     etcdctl.succeed("--user=root:new put k 2");
-    assert_eq!(in_time("the event", stream.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", stream.recv()).await.unwrap().unwrap().events.len(), 1);
     stream.create(super::watch("third")).await;
-    assert!(in_time("the refusal", stream.next()).await.unwrap().unwrap().canceled);
+    assert!(in_time("the refusal", stream.recv()).await.unwrap().unwrap().canceled);
 }
 
 #[tokio::test]
@@ -200,7 +200,7 @@ async fn a_local_token_gets_no_permission_that_followed_a_new_password() {
     health.until(ServingStatus::NotServing).await;
     let mut stream = open_watch(&client_of(member, "guest", "g")).await;
     disk.release();
-    assert_eq!(in_time("the event", stream.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", stream.recv()).await.unwrap().unwrap().events.len(), 1);
     health.until(ServingStatus::Serving).await;
     logged_in(member, "r").put(put("applied")).await.unwrap();
 
@@ -211,7 +211,7 @@ async fn a_local_token_gets_no_permission_that_followed_a_new_password() {
     // This gives the request time to arrive. On a busy machine, the member may stall first and end the stream.
     has_watcher(member).await;
     disk.release();
-    let answer = in_time("the refusal", stream.next()).await;
+    let answer = in_time("the refusal", stream.recv()).await;
     assert!(!matches!(&answer, Ok(Some(response)) if !response.canceled), "{answer:?}");
 }
 
@@ -222,13 +222,13 @@ async fn the_grpc_proxy_moves_its_watches_and_writes() {
     let (member, client) = (&cluster.members[0], proxy.client());
     let mut watch = until("the proxy watches at the first member", async || {
         let mut watch = client.watch_stream(WatchCreateRequest { key: "k".into(), ..Default::default() }).await.ok()?;
-        watch.next().await.unwrap();
+        watch.recv().await.unwrap();
         has_watcher(member).await.then_some(watch)
     })
     .await;
     disk.hang(&member.data);
     cluster.members[1].client().put(put("k")).await.unwrap();
-    assert_eq!(in_time("the event", watch.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", watch.recv()).await.unwrap().unwrap().events.len(), 1);
     Health::watch(member).await.until(ServingStatus::NotServing).await;
     until("a write reaches the first member", async || {
         client.put(put("other")).await.unwrap();

@@ -78,7 +78,7 @@ async fn concurrent_equal_calls_are_all_admitted() {
     let client = cluster.members[0].client().with_resumed_watches();
     let mut sent_away = open_watch(&client).await;
     cluster.members[1].kill();
-    in_time("the end", sent_away.next()).await.unwrap_err();
+    in_time("the end", sent_away.recv()).await.unwrap_err();
 
     // Like etcd's client, each gives up after 100 attempts. Half of them do not back off.
     let (channel, mut calls) = (grpc::channel(&cluster.members[0]), tokio::task::JoinSet::new());
@@ -107,10 +107,10 @@ async fn a_watch_with_a_password_stays_unless_it_requires_a_leader() {
     let mut staying = open_watch(&client).await;
     let mut sent_away = open_watch(&client.with_require_leader()).await;
     cluster.members[1].kill();
-    assert!(in_time("the end", sent_away.next()).await.unwrap_err().has_message(LEADERLESS));
+    assert!(in_time("the end", sent_away.recv()).await.unwrap_err().has_message(LEADERLESS));
     cluster.members[1].start();
     Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).succeed(&format!("{ROOT} put k second"));
-    assert_eq!(in_time("the event", staying.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", staying.recv()).await.unwrap().unwrap().events.len(), 1);
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn a_client_with_a_password_learns_at_once_that_it_needs_no_token() {
     let mut cluster = start(2, "").await;
     let mut sent_away = open_watch(&cluster.members[0].client().with_resumed_watches()).await;
     cluster.members[1].kill();
-    in_time("the end", sent_away.next()).await.unwrap_err();
+    in_time("the end", sent_away.recv()).await.unwrap_err();
     in_time("the login", logged_in(&cluster.members[0], "r").log_in()).await.unwrap();
 }
 
@@ -137,9 +137,9 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     let mut resumable = open_watch(&client).await;
 
     cluster.members[1].kill();
-    assert!(in_time("the end", resumable.next()).await.unwrap_err().has_message(LEADERLESS));
+    assert!(in_time("the end", resumable.recv()).await.unwrap_err().has_message(LEADERLESS));
     let mut history = client.watch(WatchCreateRequest { start_revision: 4, ..watch("other") });
-    assert_eq!(in_time("a past event", history.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("a past event", history.recv()).await.unwrap().unwrap().events.len(), 1);
     let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
     assert_eq!(client.range(read).await.unwrap().count, 1);
     let write = tokio::spawn(async move { grpc::unary::<_, PutResponse>(&channel, path::PUT, put("k")).await });
@@ -147,7 +147,7 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     cluster.members[1].start();
     write.await.unwrap().unwrap();
     assert_eq!(in_time("the event", foreign.message()).await.unwrap().unwrap().events.len(), 1);
-    assert_eq!(in_time("the event", compacted.next()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", compacted.recv()).await.unwrap().unwrap().events.len(), 1);
 }
 
 mod with_etcd {

@@ -4,12 +4,12 @@ mod hung_disk;
 mod leaderless;
 mod restarted;
 
-use client::Client;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest};
 use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use proto::methods::path;
+use quorate_client::Client;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -37,14 +37,14 @@ fn logged_in(member: &Member, password: &str) -> Client {
 
 /// A client of one member, whose watches the member may send away.
 fn client_of(member: &Member, user: &str, password: &str) -> Client {
-    let mut config = client::Config::to([member.endpoint()]);
-    config.credentials = Some(client::Credentials::User { name: user.into(), password: password.into() });
+    let mut config = quorate_client::Config::to([member.endpoint()]);
+    config.credentials = Some(quorate_client::Credentials::user(user, password));
     Client::new(config).unwrap().with_resumed_watches()
 }
 
-async fn open_watch(client: &Client) -> client::WatchStream {
+async fn open_watch(client: &Client) -> quorate_client::WatchStream {
     let mut stream = client.watch_stream(watch("k")).await.unwrap();
-    assert!(stream.next().await.unwrap().unwrap().created);
+    assert!(stream.recv().await.unwrap().unwrap().created);
     stream
 }
 

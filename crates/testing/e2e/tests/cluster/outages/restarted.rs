@@ -213,7 +213,7 @@ async fn a_member_that_has_never_served_keeps_its_port_closed() {
     member.start();
     until("it finds no quorum", async || member.output().contains("too few members").then_some(())).await;
     let status = member.client().with_timeout(Some(SHORT_ELECTION)).status().await;
-    assert!(matches!(status, Err(client::Error::Deadline { .. })), "{status:?}");
+    assert!(matches!(status, Err(quorate_client::Error::Deadline { .. })), "{status:?}");
 }
 
 /// The commit index of the last entry reaches the disk only after its response.

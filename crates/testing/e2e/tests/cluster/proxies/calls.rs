@@ -1,11 +1,11 @@
 //! Unary calls and downloads through the gRPC proxy: the cache, namespaces, registration and pages.
 
 use super::*;
-use client::range::FROM_KEY;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{self as pb, MemberListRequest, RequestOp, TxnRequest};
 use proto::{v3electionpb, v3lockpb};
+use quorate_client::range::FROM_KEY;
 use rustix::process::Signal;
 
 async fn client_urls(proxy: &Member) -> Vec<String> {

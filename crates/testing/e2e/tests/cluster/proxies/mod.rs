@@ -12,13 +12,13 @@ mod watches;
 mod with_tools;
 
 use bytes::Bytes;
-use client::Client;
 use futures_util::stream;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use proto::methods::path;
+use quorate_client::Client;
 use std::path::PathBuf;
 use testkit::{Cluster, Member, grpc, http1, in_time, until};
 use tokio::sync::mpsc;

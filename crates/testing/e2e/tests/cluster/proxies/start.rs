@@ -1,6 +1,7 @@
 //! The flags of both proxies: refusals and TLS.
 
 use super::*;
+use testkit::certificates::{client_tls, unverified_tls};
 use testkit::{certificates, command};
 
 #[test]
@@ -44,7 +45,7 @@ async fn both_sides_use_tls() {
         (certificates::sign(&authority, "server", &["127.0.0.1"]), certificates::sign(&authority, "", &["127.0.0.1"]));
     let trusted = format!("--trusted-ca-file={}", authority.certificate().display());
     let [certificate, key] = certificates::flags("", &server);
-    let tls = client::Tls { authorities: Some(authority.certificate()), pair: Some(server), ..client::Tls::default() };
+    let tls = client_tls(authority.certificate(), &server);
     let member = &mut cluster.members[0];
     let url = format!("https://{}", member.endpoint());
     member.flags(&[&certificate, &key, &trusted, "--listen-client-urls", &url, "--advertise-client-urls", &url]);
@@ -56,13 +57,13 @@ async fn both_sides_use_tls() {
     proxy.tls = Some(tls.clone());
     assert_eq!(put(&proxy.client(), "k", "v").await, 2);
     assert!(proxy.client().metrics().await.expect("the page").contains("etcd_server_has_leader 1"));
-    proxy.tls = Some(client::Tls { pair: None, ..tls });
+    proxy.tls = Some(quorate_client::Tls::default().with_authorities(authority.certificate()));
     assert!(proxy.client().metrics().await.is_err(), "a client needs a certificate");
 
     let data = cluster.directory.join("generated");
     let flags = ["--auto-tls", "--data-dir", &data.to_string_lossy(), "--insecure-skip-tls-verify", &second, &third];
     let mut generated = launch(plan("grpc-proxy", testkit::our_program(), &cluster, 1), &flags).await;
-    generated.tls = Some(client::Tls { skip_verification: true, ..client::Tls::default() });
+    generated.tls = Some(unverified_tls());
     assert_eq!(put(&generated.client(), "k", "v").await, 3);
     assert!(data.join("fixtures/proxy/cert.pem").exists());
 }

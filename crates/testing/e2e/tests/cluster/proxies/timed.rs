@@ -108,7 +108,7 @@ async fn slow_members_keep_their_streams_and_connections() {
 pub(super) async fn download_slowly(server: &Member) {
     put(&server.client(), "k", vec![0; 400_000]).await;
     let relay = Relay::start(server, Duration::from_millis(100)).await;
-    let client = Client::new(client::Config::to([&relay.endpoint])).expect("a client");
+    let client = Client::new(quorate_client::Config::to([&relay.endpoint])).expect("a client");
     assert_eq!(in_time("the download", value(&client, "k")).await.len(), 400_000);
     assert_eq!(relay.connections.lock().unwrap().len(), 1);
 }

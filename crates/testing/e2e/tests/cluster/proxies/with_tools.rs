@@ -2,6 +2,7 @@
 
 use super::*;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use testkit::certificates::unverified_tls;
 use testkit::{certificates, command, manual};
 
 /// Starts HAProxy in place of a member. It ends a stream that is `idle` for this time, and logs its path.
@@ -118,7 +119,7 @@ async fn a_client_that_offers_both_protocols_gets_grpc_and_pages() {
     let urls = [0, 2, 6, 7].map(|number| format!("https://127.0.0.1:{}", cluster.ports.port(number)));
     let member = &mut cluster.members[0];
     member.flags(&[&certificate, &key, "--listen-client-urls", &urls[0], "--listen-metrics-urls", &urls[1]]);
-    member.tls = Some(client::Tls { skip_verification: true, ..client::Tls::default() });
+    member.tls = Some(unverified_tls());
     member.start();
     cluster.leader().await;
     let proxy =

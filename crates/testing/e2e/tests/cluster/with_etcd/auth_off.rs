@@ -1,11 +1,11 @@
 //! With authentication disabled, clients that send credentials get the same responses as from etcd.
 
-use client::{Client, Config, Credentials};
 use proto::etcdserverpb::{
     AuthStatusRequest, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, PutRequest, PutResponse,
     ResponseHeader,
 };
 use proto::methods::path;
+use quorate_client::{Client, Config, Credentials};
 use testkit::{Cluster, grpc};
 
 #[tokio::test]
@@ -33,7 +33,7 @@ async fn authentication_is_reported_as_disabled() {
             let _: PutResponse = grpc::unary(&channel, path::PUT, put).await.expect("a put");
         }
         let mut config = Config::to([cluster.members[0].endpoint()]);
-        config.credentials = Some(Credentials::User { name: "root".to_owned(), password: "x".to_owned() });
+        config.credentials = Some(Credentials::user("root", "x"));
         let client = Client::new(config).expect("a client");
         client.log_in().await.expect("login succeeds without a token");
         client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.expect("a put");

@@ -1,12 +1,12 @@
 //! Sends the same Lock and Election requests to etcd and Quorate, and compares headers, keys, codes and messages.
 
 use bytes::Bytes;
-use client::Client;
 use proto::etcdserverpb::*;
 use proto::methods::path;
 use proto::mvccpb::KeyValue;
 use proto::v3electionpb::*;
 use proto::v3lockpb::*;
+use quorate_client::Client;
 use std::time::Duration;
 use testkit::{Cluster, Member, grpc};
 use tokio::task::JoinHandle;

@@ -3,7 +3,6 @@
 //! revision.
 
 use crate::migration::cluster_version;
-use client::{Client, Watcher};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::etcdserverpb::request_op::Request;
@@ -13,6 +12,7 @@ use proto::etcdserverpb::{
 };
 use proto::methods::path;
 use proto::mvccpb::Event;
+use quorate_client::{Client, Watcher};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use testkit::load::{Load, expect_all};
@@ -96,7 +96,7 @@ impl Watchers {
         let last = |seen: &[Event]| seen.last().and_then(|event| event.kv.as_ref()).map_or(1, |kv| kv.mod_revision);
         for (watcher, seen) in &mut self.0 {
             while last(seen) < revision {
-                let response = testkit::in_time("a response", watcher.next()).await;
+                let response = testkit::in_time("a response", watcher.recv()).await;
                 seen.extend(response.expect("the watch is open").expect("the watch is open").events);
             }
         }

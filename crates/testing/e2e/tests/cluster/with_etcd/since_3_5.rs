@@ -1,11 +1,11 @@
 //! Differences between etcd releases and Quorate. Each row of the table in docs/internals/exclusions.md has a test
 //! of the same name, which runs against etcd 3.5.1, etcd 3.7.4 and Quorate.
 
-use client::{Client, WatchStream};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
+use quorate_client::{Client, WatchStream};
 use testkit::{Cluster, grpc};
 
 /// The implementation that a cluster runs.
@@ -56,7 +56,7 @@ fn all_keys() -> RangeRequest {
 }
 
 async fn next(stream: &mut WatchStream) -> WatchResponse {
-    let response = testkit::in_time("a response", stream.next()).await;
+    let response = testkit::in_time("a response", stream.recv()).await;
     response.expect("the stream is open").expect("the stream is open")
 }
 

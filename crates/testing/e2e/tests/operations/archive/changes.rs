@@ -1,7 +1,7 @@
 //! Changes that are easy to lose: keys with leases, deletions at a compaction, large revisions, and the last writes.
 
 use super::support::*;
-use client::Op;
+use quorate_client::Op;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use testkit::{http1, our_program};
@@ -71,7 +71,7 @@ async fn large_revision(program: PathBuf) {
     // A deletion has only its key. These keys take 6 MB.
     for _ in 0..6 {
         let puts = (0..100).map(|_| Op::put([b"large/", &noise(10_000)[..]].concat(), ""));
-        puts.fold(client.kv().txn(), client::Txn::then).commit().await.expect("a txn");
+        puts.fold(client.kv().txn(), quorate_client::Txn::then).commit().await.expect("a txn");
     }
     let txn = client.kv().txn().then(Op::put("first", "")).then(Op::delete_prefix("large/")).then(Op::put("last", ""));
     let revision = txn.commit().await.expect("a txn").revision();
@@ -128,7 +128,7 @@ mod timed {
     async fn by_default_every_write_can_be_restored_after_five_seconds() {
         let ((mut cluster, client), archive) = (single(our_program()).await, Archive::new());
         let mut archiver = archive.start(&endpoints(&cluster), "").await;
-        let load = Load::paced(client::Config::to([endpoints(&cluster)]), "load", 2, Duration::from_millis(5));
+        let load = Load::paced(quorate_client::Config::to([endpoints(&cluster)]), "load", 2, Duration::from_millis(5));
         // Each write but the first follows an upload, so it waits longest.
         let mut revision = 0;
         for _ in 0..3 {
@@ -166,7 +166,7 @@ mod with_etcd {
         let ((_cluster, client), archive) = (single(etcd_3_7("etcd")).await, Archive::new());
         for first in (0..120_000).step_by(120) {
             let puts = (first..first + 120).map(|number| Op::put(format!("/app/k{number:07}"), "v"));
-            puts.fold(client.kv().txn(), client::Txn::then).commit().await.expect("a txn");
+            puts.fold(client.kv().txn(), quorate_client::Txn::then).commit().await.expect("a txn");
         }
         let archiver = archive.start(&client.endpoints()[0], FAST).await;
         // On a busy machine etcd answers with its own timeout, and still applies the deletion.

@@ -3,11 +3,11 @@
 //! `QUORATE_ARCHIVE_SEED` selects another seed. The timing of the processes varies.
 
 use super::support::*;
-use client::{Client, Compare, KeyValue, Op};
 use fastrand::Rng;
 use futures_util::{StreamExt, stream};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, RequestOp, TxnRequest};
+use quorate_client::{Client, Compare, KeyValue, Op};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use testkit::{Cluster, our_program, ours};

@@ -3,8 +3,8 @@
 use super::support::*;
 use testkit::our_program;
 
-async fn values(client: &client::Client) -> Vec<String> {
-    let pair = |kv: &client::KeyValue| format!("{}={}", kv.key.escape_ascii(), kv.value.escape_ascii());
+async fn values(client: &quorate_client::Client) -> Vec<String> {
+    let pair = |kv: &quorate_client::KeyValue| format!("{}={}", kv.key.escape_ascii(), kv.value.escape_ascii());
     keys_at(client, 0).await.iter().map(pair).collect()
 }
 

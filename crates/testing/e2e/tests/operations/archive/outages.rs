@@ -2,7 +2,7 @@
 
 use super::support::*;
 use crate::inspect::relays::{Fault, behind_relays, sender};
-use client::Client;
+use quorate_client::Client;
 use std::path::Path;
 use testkit::archiver::{Archiver, toggle_outage};
 use testkit::{Cluster, our_program};

@@ -1,7 +1,7 @@
 //! What `--retain` removes and keeps.
 
 use super::support::*;
-use client::Client;
+use quorate_client::Client;
 use std::path::PathBuf;
 use testkit::archiver::Archiver;
 use testkit::{Cluster, our_program, until};

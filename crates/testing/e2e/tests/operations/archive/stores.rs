@@ -6,7 +6,7 @@ mod mock;
 use self::mock::{Mock, Quirk};
 use super::support::*;
 use crate::inspect::support::{PATIENT, etcdctl};
-use client::Client;
+use quorate_client::Client;
 use std::time::Duration;
 use testkit::{Cluster, our_program, until};
 

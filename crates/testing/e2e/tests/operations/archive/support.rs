@@ -1,9 +1,9 @@
 //! An archive, a shell for the commands that read it, and the comparison of restored files with a cluster.
 
 use crate::inspect::support::{Ran, run};
-use client::{Client, KeyValue};
 use prost::Message;
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, RangeRequest};
+use quorate_client::{Client, KeyValue};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -2,15 +2,14 @@
 
 use super::support::*;
 use crate::inspect::support::enable_auth;
-use client::Tls;
-use testkit::certificates::Certificates;
+use testkit::certificates::{Certificates, client_tls};
 use testkit::{Cluster, Member, Ports, new_directory, our_program};
 
 #[tokio::test]
 async fn a_change_of_users_is_archived_over_tls() {
     let (directory, ports, archive) = (new_directory("archive-users"), Ports::reserve(), Archive::new());
     let files = Certificates::make(&directory);
-    let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
+    let tls = client_tls(&files.authority, &files.good);
     let mut members = Member::initial_members(vec![our_program()], &directory, &ports, Some(&tls));
     members[0].add_mutual_tls_flags(&files.authority, &files.member);
     members[0].flags(&["--bcrypt-cost=4", "--unsafe-no-fsync"]);

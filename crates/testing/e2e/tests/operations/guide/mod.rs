@@ -24,8 +24,8 @@ mod with_tools {
     mod drill;
 }
 
-use client::Client;
 use proto::etcdserverpb::{MemberListRequest, PutRequest, RangeRequest};
+use quorate_client::Client;
 use testkit::manual::Page;
 use testkit::{Cluster, Member};
 

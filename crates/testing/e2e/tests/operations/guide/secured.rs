@@ -1,8 +1,9 @@
 //! A cluster with the certificates of tls.md and the user `root` of by-hand.md.
 
-use client::{Pair, Tls};
 use testkit::Cluster;
+use testkit::certificates::client_tls;
 use testkit::manual::{self, Page};
+use tls::Pair;
 
 /// Creates the certificates in the directory of the page. Returns the lines for /etc/default/etcd.
 pub async fn create_certificates(page: &Page) -> String {
@@ -26,7 +27,7 @@ pub async fn start(mut cluster: Cluster) -> (Cluster, Page) {
         member.environment.extend(settings.map(|(name, value)| (name.to_owned(), value.to_owned())));
         member.flags(&["--bcrypt-cost", "4"]);
         let pair = Pair { certificate: file("root.pem").into(), key: file("root-key.pem").into() };
-        member.tls = Some(Tls { authorities: Some(file("ca.pem").into()), pair: Some(pair), ..Tls::default() });
+        member.tls = Some(client_tls(file("ca.pem"), &pair));
     }
     let variables = [("CACERT", "ca.pem"), ("CERT", "client.pem"), ("KEY", "client-key.pem")];
     page.environment.extend(variables.map(|(name, value)| (format!("ETCDCTL_{name}"), file(value))));

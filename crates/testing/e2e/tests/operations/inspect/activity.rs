@@ -55,7 +55,7 @@ mod with_etcd {
             start_revision: 1,
             ..Default::default()
         });
-        watcher.next().await.expect("an event");
+        watcher.recv().await.expect("an event");
         let load = testkit::load::Load::start(&cluster, "load", 2, &[0]);
         let busy = async || {
             Some(top(&cluster.members[0], "--depth=1").await)

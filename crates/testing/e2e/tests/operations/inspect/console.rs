@@ -1,8 +1,8 @@
 //! The files and the API of the console, as a browser requests them. `console/tests` drives its pages.
 
 use super::support::{PATIENT, enable_auth, etcdctl, start};
-use client::{Connector, Tls};
-use testkit::certificates::Certificates;
+use quorate_client::internal::Connector;
+use testkit::certificates::{Certificates, client_tls};
 use testkit::http1::{self, request};
 use testkit::{Cluster, Member, Ports, TIMEOUT, new_directory, our_program};
 
@@ -51,7 +51,7 @@ async fn a_certificate_names_the_user_and_no_other_site_can_use_it() {
     let (directory, ports) = (new_directory("console-tls"), Ports::reserve());
     let files = Certificates::make(&directory);
     // Its common name is `friend`.
-    let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
+    let tls = client_tls(&files.authority, &files.good);
     let members = Member::initial_members(vec![our_program()], &directory, &ports, Some(&tls));
     let mut cluster = Cluster { directory, members, ports };
     cluster.members[0].disable_syncs();

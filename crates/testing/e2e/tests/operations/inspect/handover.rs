@@ -2,8 +2,8 @@
 
 use super::relays::{Fault, behind_relays, sender};
 use super::support::{PATIENT, ROOT, enable_auth, etcdctl, put};
-use client::Client;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
+use quorate_client::Client;
 use std::time::{Duration, Instant};
 use testkit::{Cluster, ELECTION, ELECTIONS, Member, SlowDisk, http1, until};
 
@@ -39,8 +39,8 @@ async fn with_users_a_renewal_waits_for_no_disk() {
     let follower = &cluster.members[1];
     grant(&follower.client(), 600).await;
     enable_auth(follower).await;
-    let mut config = client::Config::to([follower.endpoint()]);
-    config.credentials = Some(client::Credentials::User { name: "root".into(), password: "r".into() });
+    let mut config = quorate_client::Config::to([follower.endpoint()]);
+    config.credentials = Some(quorate_client::Credentials::user("root", "r"));
     let root = Client::new(config).expect("a client");
     put(&root, "key", "value").await;
     etcdctl(&cluster.members[0], &format!("get key {ROOT} {PATIENT}")).await.expect(0, &["value"]);

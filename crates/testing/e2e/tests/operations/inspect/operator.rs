@@ -1,11 +1,10 @@
 //! A user who runs advised commands in a shell, as they are printed, on a cluster with TLS and users.
 
 use super::support::{PATIENT, Ran, etcdctl, run};
-use client::Tls;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
-use testkit::certificates::Certificates;
+use testkit::certificates::{Certificates, client_tls};
 use testkit::manual::advised;
 use testkit::{Cluster, Member, Ports, Process, command, new_directory, ours, until};
 
@@ -17,7 +16,7 @@ pub const HASTY: &str = "--strict-reconfig-check=false";
 pub fn plan(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> (Cluster, Certificates) {
     let (directory, ports) = (new_directory(title), Ports::reserve());
     let files = Certificates::make(&directory);
-    let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
+    let tls = client_tls(&files.authority, &files.good);
     let timing = if programs.len() == 1 { testkit::ELECTIONS } else { testkit::STABLE };
     let mut members = Member::initial_members(programs, &directory, &ports, Some(&tls));
     for member in &mut members {

@@ -3,12 +3,12 @@
 use super::operator::{Operator, Style, add_users, plan};
 use super::support::{PATIENT, etcdctl, put};
 use crate::archive::support::Archive;
-use client::{Pair, Tls};
 use serde_json::Value;
 use std::path::PathBuf;
-use testkit::certificates::{self, Certificates, authority, sign};
+use testkit::certificates::{self, Certificates, authority, client_tls, sign};
 use testkit::manual::{Page, advised};
 use testkit::{Cluster, Member, Ports, Process, new_directory, our_program, until};
+use tls::Pair;
 
 /// The findings of a single secured member.
 const FEW: &str = "few-members warning";
@@ -213,7 +213,7 @@ async fn an_unfinished_rotation_is_found() {
     let (mut member, admin) =
         (Member::new("m1", our_program(), &directory, ports.port(0), 0), directory.join("c/admin"));
     let pair = Pair { certificate: admin.join("cert.pem"), key: admin.join("key.pem") };
-    member.tls = Some(Tls { authorities: Some(admin.join("ca.pem")), pair: Some(pair), ..Tls::default() });
+    member.tls = Some(client_tls(admin.join("ca.pem"), &pair));
     member.flags(&[&format!("--config-file={}", directory.join("c/m1/etcd.yaml").display())]);
     let mut cluster = Cluster { directory, members: vec![member], ports };
     let page = Page::read(&cluster);

@@ -14,7 +14,7 @@ const APART: &str = "a member has another history";
 /// A side that can elect a leader does so within this time.
 const ELECTED: Duration = ELECTION.saturating_mul(3);
 
-async fn try_put(member: &Member, key: &'static str) -> Result<(), client::Error> {
+async fn try_put(member: &Member, key: &'static str) -> Result<(), quorate_client::Error> {
     let put = PutRequest { key: key.into(), value: key.repeat(1000).into(), ..PutRequest::default() };
     member.client().with_timeout(Some(ELECTED)).put(put).await.map(drop)
 }
@@ -23,7 +23,7 @@ async fn put(member: &Member, key: &'static str) {
     until("a put succeeds", async || try_put(member, key).await.ok()).await;
 }
 
-async fn read(member: &Member, key: &'static str) -> Result<bool, client::Error> {
+async fn read(member: &Member, key: &'static str) -> Result<bool, quorate_client::Error> {
     let range = RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() };
     Ok(member.client().range(range).await?.count == 1)
 }
@@ -34,7 +34,7 @@ async fn has(member: &Member, key: &'static str) -> bool {
 }
 
 async fn stops_serving(member: &Member) {
-    let is_stopped = |error: &client::Error| error.has_message("etcdserver: corrupt cluster");
+    let is_stopped = |error: &quorate_client::Error| error.has_message("etcdserver: corrupt cluster");
     until("it stops serving", async || read(member, "key").await.err().filter(is_stopped)).await;
 }
 

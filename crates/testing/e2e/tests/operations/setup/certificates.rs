@@ -1,10 +1,12 @@
 //! Renewal and rotation.
 
 use super::{Setup, connect, probe};
-use client::{Client, Config, Error, Pair, Tls};
+use quorate_client::{Client, Config, Error, Tls};
 use std::cell::Cell;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use testkit::certificates::client_tls;
 use testkit::{Member, TIMEOUT, command, log, until};
+use tls::Pair;
 
 /// The pause between two rounds of the load.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -16,7 +18,8 @@ fn issued(member: &Member, file: &str) -> usize {
 
 /// Makes one request to the peer port, on a new connection.
 async fn call_peer(member: &Member, tls: Tls) -> Result<String, Error> {
-    let config = Config { tls: Some(tls), connect_timeout: TIMEOUT, ..Config::to([member.peer_url()]) };
+    let mut config = Config::to([member.peer_url()]).with_tls(tls);
+    config.connect_timeout = TIMEOUT;
     let call = async || Client::new(config.clone())?.version_page().await;
     // The test may read the key and the certificate while a member replaces them.
     until("the files match", async || Some(call().await).filter(|result| !matches!(result, Err(Error::Tls(_))))).await
@@ -63,7 +66,7 @@ pub(super) async fn rotate(setup: &Setup) {
             }
         }
         // Only the new authority is trusted at the end.
-        let old = Tls { pair: setup.tls("old").pair, ..setup.tls("hosts/app") };
+        let old = client_tls(setup.path("hosts/app/ca.pem"), &setup.pair("old"));
         for member in &setup.cluster.members {
             let is_refused = async || connect(member.client_url(), old.clone()).version_page().await.is_err();
             until("the member has read its authorities", async || (is_refused().await == is_finished).then_some(()))

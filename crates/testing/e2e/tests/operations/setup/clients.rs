@@ -1,9 +1,9 @@
 //! `add-client`, and what a client's certificate allows.
 
 use super::{Setup, connect, expect_logged, mint, probe};
-use client::{Pair, Tls};
 use serde_json::{Value, json};
 use testkit::{http1, log};
+use tls::Pair;
 
 #[tokio::test]
 async fn a_client_has_only_its_permission() {
@@ -43,7 +43,9 @@ async fn each_port_refuses_the_certificates_of_the_other() {
     {
         connect(url.clone(), own.clone()).version_page().await.expect("the port accepts its own certificates");
         for pair in [other.pair.clone(), None] {
-            connect(url.clone(), Tls { pair, ..own.clone() }).version_page().await.expect_err(side);
+            let mut tls = own.clone();
+            tls.pair = pair;
+            connect(url.clone(), tls).version_page().await.expect_err(side);
         }
         expect_logged(member, &[&format!("rejected connection on {side} endpoint"), "unknown authority"]).await;
     }

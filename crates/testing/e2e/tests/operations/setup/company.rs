@@ -2,12 +2,12 @@
 
 use super::hosts::{copy_host, credentials, expect_all_refused};
 use super::{Setup, connect, mint, probe};
-use client::{Pair, Tls};
 use rcgen::BasicConstraints::{self, Constrained, Unconstrained};
 use rcgen::{CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose};
 use std::fs;
 use std::path::Path;
 use testkit::until;
+use tls::Pair;
 
 fn authority(name: &str, length: BasicConstraints) -> CertificateParams {
     let mut parameters = mint::named(name);
@@ -49,7 +49,7 @@ async fn use_and_rotate(title: &str, length: Option<u8>, finish: &str) {
     let member = &setup.cluster.members[0];
     setup.admin("etcdutl cluster add-client app --prefix /app/; cp -r cluster/app old").await;
     copy_host(&setup, "m1", "m1").await;
-    let trusts_root = Tls { authorities: Some(setup.path("root.pem")), ..setup.tls("cluster/admin") };
+    let trusts_root = setup.tls("cluster/admin").with_authorities(setup.path("root.pem"));
     connect(member.client_url(), trusts_root.clone()).version_page().await.expect("the root suffices");
     // Neither the host nor another intermediate of the company can issue a client's certificate.
     setup.page.run("cp second.pem stolen").await;

@@ -1,7 +1,7 @@
 //! Which folders `renew` and `rotate` update, and mistakes in copying and editing them.
 
 use super::{Setup, connect};
-use client::Tls;
+use testkit::certificates::client_tls;
 use testkit::until;
 
 #[tokio::test]
@@ -85,7 +85,7 @@ async fn an_outdated_admin_folder_does_not_undo_a_rotation() {
     setup.refused("etcdutl cluster renew --admin cluster/halfway cluster/app", "outdated copy").await;
     let old = connect(
         setup.cluster.members[0].client_url(),
-        Tls { pair: setup.tls("cluster/app").pair, ..setup.tls("cluster/copy") },
+        client_tls(setup.path("cluster/copy/ca.pem"), &setup.pair("cluster/app")),
     );
     until("the member has dropped the cross-certificate", async || old.version_page().await.err()).await;
     setup.refused("etcdutl cluster rotate --admin cluster/copy", "probably an outdated copy").await;

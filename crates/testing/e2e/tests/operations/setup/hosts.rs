@@ -2,12 +2,11 @@
 
 use super::members::{join, start};
 use super::{Setup, expect_logged, mint, probe};
-use client::Pair;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, SanType};
 use socket::Socket;
 use std::fs;
 use testkit::{TIMEOUT, http1, log, until};
-use tls::{ClientSettings, Protocol, ServerSettings, Trust};
+use tls::{ClientSettings, Pair, Protocol, ServerSettings, Trust};
 use tokio::net::TcpListener;
 
 /// Copies all files of a host to a folder in `stolen`. That fails if its member renames one meanwhile.
@@ -152,5 +151,5 @@ async fn a_new_host_revokes_an_earlier_one_of_its_name_and_is_removed_with_one_c
 
     setup.admin("etcdutl cluster remove-member m2").await;
     assert_eq!(setup.admin("etcdctl member list").await.lines().count(), 1);
-    probe::expect_refused(port, &setup.peer_tls(1).pair.expect("a pair"), "revoked").await;
+    probe::expect_refused(port, &super::pair_of(setup.peer_tls(1)), "revoked").await;
 }

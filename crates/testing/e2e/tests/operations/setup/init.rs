@@ -1,7 +1,6 @@
 //! What `init` writes and refuses, and the first start.
 
 use super::{Setup, connect, mint};
-use client::Tls;
 use std::fs;
 use testkit::{Scratch, command, ours, until};
 
@@ -39,7 +38,10 @@ async fn authentication_precedes_the_first_request_and_can_be_disabled() {
     let pair = setup.pair("nobody");
     mint::client(&setup.path("cluster/admin"), "nobody", &pair);
     setup.cluster.start_all();
-    let nobody = connect(setup.cluster.members[0].client_url(), Tls { pair: Some(pair), ..setup.tls("cluster/admin") });
+    let nobody = connect(
+        setup.cluster.members[0].client_url(),
+        setup.tls("cluster/admin").with_pair(pair.certificate, pair.key),
+    );
     let refusal = nobody.kv().put("key", "value").await.expect_err("the first write is refused");
     assert!(refusal.has_message("etcdserver: permission denied"), "{refusal:?}");
 

@@ -1,11 +1,11 @@
 //! Signs certificates with the keys in a folder, without the checks of `etcdutl`.
 
-use client::Pair;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, Issuer, KeyPair};
 use std::fs;
 use std::path::Path;
 use testkit::log;
+use tls::Pair;
 use x509_parser::der_parser::asn1_rs::Tag;
 
 /// The certificates in a PEM file.

@@ -21,12 +21,13 @@ mod revocations;
 mod with_etcd;
 mod with_tools;
 
-use client::{Client, Config, Pair, Tls};
+use quorate_client::{Client, Config, Tls};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use testkit::manual::Page;
 use testkit::{Cluster, Member, Ports, TIMEOUT, command, log, new_directory, our_program, until};
+use tls::Pair;
 
 /// The output of `init` in `cluster`, and members that run on copies of their folders in `hosts`.
 struct Setup {
@@ -171,14 +172,14 @@ impl Setup {
 
     /// The certificate and key in a client's folder.
     fn pair(&self, folder: &str) -> Pair {
-        self.tls(folder).pair.expect("a pair")
+        pair_of(self.tls(folder))
     }
 
     /// The settings with which a member connects to the others.
     fn peer_tls(&self, number: usize) -> Tls {
         let file = |name: &str| self.cluster.members[number].data.with_file_name(name);
         let pair = Pair { certificate: file("tls/peer.pem"), key: file("tls/peer-key.pem") };
-        Tls { authorities: Some(file("authority/peer-ca.pem")), pair: Some(pair), ..Tls::default() }
+        testkit::certificates::client_tls(file("authority/peer-ca.pem"), &pair)
     }
 }
 
@@ -197,11 +198,18 @@ fn plan_member(cluster: &mut Cluster, host: &str) -> String {
 
 fn client_tls(folder: &Path) -> Tls {
     let pair = Pair { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
-    Tls { authorities: Some(folder.join("ca.pem")), pair: Some(pair), ..Tls::default() }
+    testkit::certificates::client_tls(folder.join("ca.pem"), &pair)
+}
+
+/// The certificate and the key that a client with these settings presents.
+fn pair_of(tls: Tls) -> Pair {
+    let pair = tls.pair.expect("a pair");
+    Pair { certificate: pair.certificate, key: pair.key }
 }
 
 fn connect(url: String, tls: Tls) -> Client {
-    let config = Config { tls: Some(tls), timeout: Some(TIMEOUT), connect_timeout: TIMEOUT, ..Config::to([url]) };
+    let mut config = Config::to([url]).with_tls(tls).with_timeout(TIMEOUT);
+    config.connect_timeout = TIMEOUT;
     Client::new(config).expect("the files are valid")
 }
 

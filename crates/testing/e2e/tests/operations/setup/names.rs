@@ -1,11 +1,11 @@
 //! The names and addresses for which a member has certificates.
 
 use super::{Setup, connect, expect_logged};
-use client::Tls;
 
 /// Whether the member's certificate fits this name.
 async fn fits(setup: &Setup, name: &str) -> bool {
-    let tls = Tls { server_name: Some(name.to_owned()), ..setup.tls("cluster/admin") };
+    let mut tls = setup.tls("cluster/admin");
+    tls.server_name = Some(name.to_owned());
     connect(setup.cluster.members[0].client_url(), tls).version_page().await.is_ok()
 }
 
@@ -21,7 +21,8 @@ async fn the_certificate_fits_a_tunnel_on_localhost() {
     setup.cluster.start_all();
     setup.expect_access("admin").await;
     for name in ["localhost", "127.0.0.1", "::1"] {
-        let tls = Tls { server_name: Some(name.to_owned()), ..setup.tls("cluster/admin") };
+        let mut tls = setup.tls("cluster/admin");
+        tls.server_name = Some(name.to_owned());
         let url = format!("https://127.0.0.2:{}", setup.cluster.members[0].client_port);
         connect(url, tls).version_page().await.expect(name);
     }

@@ -1,9 +1,8 @@
 //! Single connections to a port. Unlike a client, they never connect again, and do not verify the member.
 
-use client::Pair;
 use socket::Socket;
 use testkit::{TIMEOUT, http1, in_time, until};
-use tls::{ClientSettings, Stream};
+use tls::{ClientSettings, Pair, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// With TLS 1.3, it succeeds even if the member refuses the certificate.

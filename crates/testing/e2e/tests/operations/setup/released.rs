@@ -68,7 +68,7 @@ async fn expect_separate_keys(setup: &Setup) {
 mod with_tools {
     use super::super::certificates::rotate;
     use super::{Setup, copy_host, expect_separate_keys, expect_warning_about};
-    use client::{Client, Config};
+    use quorate_client::{Client, Config};
     use std::cell::Cell;
     use testkit::{Member, TIMEOUT, our_program, released};
 
@@ -87,7 +87,7 @@ mod with_tools {
         copy_host(&setup, "m1", "before").await;
 
         let urls = setup.cluster.members.iter().map(Member::client_url);
-        let config = Config { tls: Some(setup.tls("hosts/app")), timeout: Some(TIMEOUT), ..Config::to(urls) };
+        let config = Config::to(urls).with_tls(setup.tls("hosts/app")).with_timeout(TIMEOUT);
         let is_done = Cell::new(false);
         let load = async {
             while !is_done.get() {

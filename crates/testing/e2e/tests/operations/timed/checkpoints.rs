@@ -2,8 +2,8 @@
 //!
 //! Quorate's members are the example `checkpointing_member`.
 
-use client::Client;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
+use quorate_client::Client;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use testkit::Cluster;

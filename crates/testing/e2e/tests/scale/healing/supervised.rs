@@ -1,9 +1,9 @@
 //! Three members with mutual TLS, users and `--auto-rejoin`, their load, and a supervisor.
 
-use client::{Config, Credentials, Tls};
 use proto::etcdserverpb::MemberListRequest;
+use quorate_client::{Config, Credentials};
 use std::time::Duration;
-use testkit::certificates::Certificates;
+use testkit::certificates::{Certificates, client_tls};
 use testkit::load::{Load, expect_all};
 use testkit::{Cluster, Member, Ports};
 
@@ -24,7 +24,7 @@ impl Supervised {
     pub async fn start(title: &str) -> Supervised {
         let (directory, ports) = (testkit::new_directory(title), Ports::reserve());
         let files = Certificates::make(&directory);
-        let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
+        let tls = client_tls(&files.authority, &files.good);
         let mut members = Member::initial_members(vec![crate::memory::program().0; 3], &directory, &ports, Some(&tls));
         for member in &mut members {
             member.add_mutual_tls_flags(&files.authority, &files.member);
@@ -41,8 +41,8 @@ impl Supervised {
         }
         client.auth_enable().await.expect("authentication is enabled");
         let mut config = Config::to(cluster.members.iter().map(Member::endpoint));
-        config.tls = Some(Tls { pair: Some(files.not_allowed), ..tls });
-        config.credentials = Some(Credentials::User { name: "root".to_owned(), password: "secret".to_owned() });
+        config.tls = Some(client_tls(&files.authority, &files.not_allowed));
+        config.credentials = Some(Credentials::user("root", "secret"));
         let load = Load::paced(config, "load", 3, WRITE_INTERVAL);
         load.wait_for_writes(100).await;
         Supervised { cluster, load }
@@ -112,7 +112,7 @@ fn supervise(member: &mut Member) {
 }
 
 /// Abandons a call if the member's port is closed. The call would wait for a restart, and the supervisor for the call.
-async fn while_up<T>(member: &Member, call: impl Future<Output = Result<T, client::Error>>) -> Option<T> {
+async fn while_up<T>(member: &Member, call: impl Future<Output = Result<T, quorate_client::Error>>) -> Option<T> {
     let closed = async {
         loop {
             tokio::time::sleep(PORT_INTERVAL).await;

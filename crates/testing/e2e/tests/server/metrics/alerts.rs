@@ -3,8 +3,8 @@
 //! `etcdInsufficientMembers` reads only `up`, which Prometheus sets.
 
 use super::page::{Page, labels};
-use client::ErrorKind;
 use proto::etcdserverpb::CompactionRequest;
+use quorate_client::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
 use testkit::{Cluster, ELECTIONS, Member, until};

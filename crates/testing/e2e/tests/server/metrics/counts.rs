@@ -1,13 +1,13 @@
 //! A small load produces the same metric values as in etcd.
 
 use super::page::Page;
-use client::Client;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     WatchCreateRequest,
 };
+use quorate_client::Client;
 use std::path::PathBuf;
 use testkit::{Cluster, until};
 
@@ -24,10 +24,10 @@ async fn load(client: &Client) {
     let range = |key: &str| RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
     let create = WatchCreateRequest { key: "k".into(), range_end: "l".into(), ..WatchCreateRequest::default() };
     let mut watch = client.watch_stream(create).await.expect("a watch");
-    assert!(watch.next().await.expect("the watch succeeds").expect("a response").created);
+    assert!(watch.recv().await.expect("the watch succeeds").expect("a response").created);
     // Each event is read before the next write, so that no response has two.
     let mut receive_event = async || {
-        assert_eq!(watch.next().await.expect("the watch succeeds").expect("a response").events.len(), 1);
+        assert_eq!(watch.recv().await.expect("the watch succeeds").expect("a response").events.len(), 1);
     };
     for number in 0..10 {
         client.put(put(&format!("k{number}"), "value", 0)).await.expect("a put");

@@ -1,8 +1,8 @@
 //! Without a majority, proposals are counted as failed even if their clients time out first.
 
 use super::page::Page;
-use client::Error;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_client::Error;
 use std::time::Duration;
 use testkit::{Cluster, ELECTIONS, until};
 

@@ -1,12 +1,11 @@
 //! Members that are started with a configuration file.
 
-use client::Tls;
 use proto::etcdserverpb::MemberListRequest;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use testkit::Cluster;
-use testkit::certificates::{authority, sign};
+use testkit::certificates::{authority, client_tls, sign};
 
 /// Typical files: origin, file name, and text with placeholders for ports, directories and certificates.
 const FILES: [(&str, &str, &str); 4] = [
@@ -29,8 +28,7 @@ impl Configured {
         let pair = sign(&authority, "member", &["127.0.0.1"]);
         let member = &mut cluster.members[0];
         if text.contains("CERT") {
-            let authorities = Some(authority.certificate());
-            member.tls = Some(Tls { authorities, pair: Some(pair.clone()), ..Tls::default() });
+            member.tls = Some(client_tls(authority.certificate(), &pair));
         }
         let shown = |path: &Path| path.display().to_string();
         let text = [

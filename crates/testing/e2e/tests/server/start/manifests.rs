@@ -1,11 +1,10 @@
 //! A member starts with the flags and variables that common deployment tools use.
 
-use client::Tls;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use testkit::Cluster;
-use testkit::certificates::{authority, sign};
+use testkit::certificates::{authority, client_tls, sign};
 
 /// Origin, environment, and the flags other than name, data directory and URLs.
 const MANIFESTS: [(&str, &str, &str); 8] = [
@@ -104,8 +103,7 @@ async fn a_member_starts_with_common_manifests() {
         };
         let member = &mut cluster.members[0];
         if format!("{environment}{flags}").contains("=CERT") {
-            let authorities = Some(authority.certificate());
-            member.tls = Some(Tls { authorities, pair: Some(pair.clone()), ..Tls::default() });
+            member.tls = Some(client_tls(authority.certificate(), &pair));
         }
         for variable in expand(environment) {
             let (name, value) = variable.split_once('=').expect("a name and a value");

@@ -7,8 +7,8 @@ mod waits;
 mod with_etcd;
 
 use crate::single::Single;
-use client::range::FROM_KEY;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
+use quorate_client::range::FROM_KEY;
 use testkit::v2::ENABLE;
 
 /// A member that serves the API.

@@ -22,7 +22,7 @@ async fn overwrite(member: &Single, key: &str, count: usize) {
 async fn is_cleared(member: &Single, index: i64) -> bool {
     match member.client().range(RangeRequest { key: "a".into(), revision: index - 1, ..Default::default() }).await {
         Ok(_) => false,
-        Err(error) if error.has_message(client::COMPACTED) => true,
+        Err(error) if error.has_message(quorate_client::COMPACTED) => true,
         Err(error) => panic!("{error}"),
     }
 }

@@ -73,7 +73,7 @@ async fn more_than_a_thousand_objects_survive_errors_and_are_removed_by_retentio
     let ((cluster, client), mut bucket) = (single(our_program()).await, Bucket::start(false).await);
     let (proxy, archive) = (bucket.proxy().await, &bucket.archive);
     let mut archiver = archive.start(&endpoints(&cluster), "--interval 10ms").await;
-    let load = Load::paced(client::Config::to([endpoints(&cluster)]), "load", 1, Duration::from_millis(5));
+    let load = Load::paced(quorate_client::Config::to([endpoints(&cluster)]), "load", 1, Duration::from_millis(5));
     for (round, fault) in (1..=22).zip(FAULTS.iter().cycle()) {
         proxy.faults().next.extend([*fault; 2]);
         archiver.reaches("uploads_total", f64::from(round * 50)).await;

@@ -5,10 +5,11 @@
 use crate::archive::with_tools::s3::Bucket;
 use crate::guide::archive::{DIRECTORY, TIME, stored};
 use crate::guide::{clock_revision, has, put};
-use client::{Pair, Tls};
 use serde_json::Value;
+use testkit::certificates::client_tls;
 use testkit::manual::{self, Page};
 use testkit::{Cluster, Member, Ports, STABLE_ELECTION, new_directory, our_program, until};
+use tls::Pair;
 
 const LOCATION: &str = "s3://backups/etcd";
 const IDENTITY: &str = "--identity backup-key.txt";
@@ -109,7 +110,7 @@ impl Site {
             member.working_directory = Some(directory.clone());
             member.environment.extend(variables.clone());
             let pair = Pair { certificate: file("cert.pem"), key: file("key.pem") };
-            member.tls = Some(Tls { authorities: Some(file("ca.pem")), pair: Some(pair), ..Tls::default() });
+            member.tls = Some(client_tls(file("ca.pem"), &pair));
             member
         };
         let members = (0..3).map(member).collect();

@@ -88,11 +88,11 @@ async fn seen(title: &str, program: &Path, by: Option<&Path>, backup: &Path, rev
         seen.push(format!("range at {from}: {:?}", range.map(|found| found.kvs).map_err(|error| error.to_string())));
         let create = WatchCreateRequest { key: "key1".into(), start_revision: from, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(create).await.expect("a stream");
-        let first = in_time("a watch response", stream.next()).await.expect("a response").expect("a response");
+        let first = in_time("a watch response", stream.recv()).await.expect("a response").expect("a response");
         let response = if first.created && !first.canceled {
             let put = PutRequest { key: "key1".into(), ..PutRequest::default() };
             client.put(put).await.expect("a put");
-            in_time("a watch response", stream.next()).await.expect("a response").expect("a response")
+            in_time("a watch response", stream.recv()).await.expect("a response").expect("a response")
         } else {
             first
         };

@@ -13,7 +13,7 @@ const UNCHECKED: &str = "--strict-reconfig-check=false";
 
 /// Writes through one member, and returns when a member that has missed the writes needs a snapshot.
 async fn load_at(member: &Member) -> Load {
-    let load = Load::paced(client::Config::to([member.endpoint()]), "load", 1, Duration::from_millis(10));
+    let load = Load::paced(quorate_client::Config::to([member.endpoint()]), "load", 1, Duration::from_millis(10));
     load.wait_for_writes(50).await;
     load
 }
