@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::Log;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_client::{Client, Config, Op, Txn};
@@ -122,10 +123,11 @@ fn start(settings: &Settings, members: usize) -> Result<Cluster> {
 fn start_archiver(settings: &Settings, cluster: &Cluster, member: usize) -> Result<u32> {
     let (mut command, log) = (tool(settings, "etcdctl"), settings.directory.join("archiver.log"));
     command.args(["archive", "run", "archive", "--endpoints", &cluster.endpoint(member).address]);
-    let pid = started::spawn(&mut command, &log)?;
+    let pid = started::spawn(&mut command, &Log::new(&log))?;
     until("a snapshot is stored", || {
-        ensure!(started::ended(pid).is_none(), "the archiver has exited:\n{}", testkit::log::read(&log));
-        Ok(testkit::log::read(&log).contains("stored a snapshot"))
+        let output = String::from_utf8_lossy(&std::fs::read(&log)?).into_owned();
+        ensure!(started::ended(pid).is_none(), "the archiver has exited:\n{output}");
+        Ok(output.contains("stored a snapshot"))
     })?;
     Ok(pid)
 }

@@ -12,6 +12,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::Log;
 
 use anyhow::{Context, Result, ensure};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
@@ -164,7 +165,7 @@ fn restore(program: &Path, file: &Path, data: &Path) -> Result<Measurement> {
     let began = Instant::now();
     let mut command = testkit::command::new(&tool);
     command.args(["snapshot", "restore"]).arg(file).arg("--data-dir").arg(data);
-    let pid = started::spawn(&mut command, &log)?;
+    let pid = started::spawn(&mut command, &Log::new(&log))?;
     let (mut resident, mut seconds) = (0, 0.0);
     let status = loop {
         resident = resident.max(machine::peak_bytes(pid).unwrap_or(0));
@@ -179,7 +180,7 @@ fn restore(program: &Path, file: &Path, data: &Path) -> Result<Measurement> {
         status.success(),
         "{} could not restore the snapshot: {status}\n{}",
         tool.display(),
-        testkit::log::read(&log)
+        Log::new(&log).tail(usize::MAX)
     );
     Ok(Measurement { restore_us, restore_cpu_us: seconds * 1e6, resident_after: vec![resident], ..Default::default() })
 }

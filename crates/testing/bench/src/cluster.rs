@@ -201,8 +201,8 @@ impl Cluster {
         Ok(())
     }
 
-    fn log_tail(&self, index: usize) -> String {
-        self.members[index].planned.log_tail(LOG_LINES_SHOWN)
+    fn log_tail(&self, index: usize) -> impl std::fmt::Display {
+        self.members[index].planned.log.tail(LOG_LINES_SHOWN)
     }
 
     /// The index of the leader. Fails unless all members agree.

@@ -38,7 +38,7 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
 fn run(proxy: &Member, pid: u32, plan: &Plan) -> Result<Measurement> {
     let (endpoint, deadline) = (Endpoint::new(proxy.endpoint(), None), Instant::now() + TIMEOUT);
     while cluster::revision(&endpoint).is_err() {
-        ensure!(Instant::now() < deadline, "the proxy does not serve: {}", proxy.log_tail(5));
+        ensure!(Instant::now() < deadline, "the proxy does not serve: {}", proxy.log.tail(5));
         thread::sleep(POLL);
     }
     let extent = Extent::Time { warm_up: WARM_UP, measured: plan.measured };

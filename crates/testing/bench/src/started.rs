@@ -11,7 +11,7 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use testkit::Process;
+use testkit::{Log, Process};
 
 static STARTED: Mutex<Started> = Mutex::new(Started { children: BTreeMap::new(), directories: Vec::new() });
 
@@ -34,10 +34,10 @@ fn started() -> MutexGuard<'static, Started> {
 }
 
 /// Starts a process with its output in `log`, and returns its pid.
-pub fn spawn(command: &mut Command, log: &Path) -> Result<u32> {
+pub fn spawn(command: &mut Command, log: &Log) -> Result<u32> {
     // Lock first, so that the signal handler cannot run between spawning and registering.
     let mut started = started();
-    let child = Process::spawn_logged(command, log)?;
+    let child = log.spawn(command)?;
     let pid = child.pid();
     started.children.insert(pid, child);
     Ok(pid)
@@ -119,13 +119,13 @@ mod tests {
     fn processes_and_directories_are_cleaned_up() {
         let scratch = testkit::Scratch::new("bench-started");
         let log = scratch.join("log");
-        let pid = spawn(Command::new("sleep").arg("600"), &log).unwrap();
+        let pid = spawn(Command::new("sleep").arg("600"), &Log::new(&log)).unwrap();
         assert!(wait_for(pid, Duration::ZERO).is_none());
         end(pid);
         assert!(!Path::new(&format!("/proc/{pid}")).exists());
         end(pid);
 
-        let pid = spawn(Command::new("sh").args(["-c", "exit 3"]), &log).unwrap();
+        let pid = spawn(Command::new("sh").args(["-c", "exit 3"]), &Log::new(&log)).unwrap();
         assert_eq!(wait_for(pid, testkit::TIMEOUT).unwrap().code(), Some(3));
         assert_eq!(wait_for(pid, Duration::ZERO).unwrap().code(), Some(3));
         end(pid);
@@ -135,7 +135,7 @@ mod tests {
         assert!(directory.is_dir());
         remove_directory(&directory);
         assert!(!directory.exists());
-        let error = spawn(&mut Command::new("/nowhere/at/all"), &log).unwrap_err().to_string();
+        let error = spawn(&mut Command::new("/nowhere/at/all"), &Log::new(&log)).unwrap_err().to_string();
         assert!(error.contains("cannot start /nowhere/at/all"), "{error}");
     }
 }

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use testkit::{Process, log};
+use testkit::{Log, Process};
 
 /// Delay before a process that exited is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -211,7 +211,7 @@ impl Member {
         let status = self.process.as_mut()?.exit_status()?;
         self.kill();
         self.exited = Some(Instant::now());
-        let log_text = log::tail(&self.log, 6);
+        let log_text = Log::new(&self.log).tail(6).to_string();
         let is_expected =
             (self.full > 0 && cannot_start_for_no_space(&log_text)) || (self.is_joining && cannot_join(&log_text));
         let why = match (is_expected, self.full) {

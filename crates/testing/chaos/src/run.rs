@@ -21,7 +21,7 @@ use std::io::{BufWriter, Read, Write};
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
-use testkit::log;
+use testkit::Log;
 
 /// How often a required fault without an effect is retried alone.
 const RETRIES: u64 = 2;
@@ -191,9 +191,9 @@ impl<'a> Round<'a> {
         findings: &mut Findings,
     ) -> Model {
         findings.violations.append(&mut self.setup.violations);
-        findings
-            .violations
-            .extend(self.setup.members.iter().chain([&self.setup.spare]).flat_map(|member| log::panics(&member.log)));
+        findings.violations.extend(
+            self.setup.members.iter().chain([&self.setup.spare]).flat_map(|member| Log::new(&member.log).panics()),
+        );
         self.history = load.recorder.take();
         let starts = |member: &Member| member.starts.iter().map(|&start| load.recorder.at(start)).collect();
         self.history.starts = self.setup.members.iter().map(starts).collect();
@@ -382,7 +382,7 @@ pub async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
         while client.range(proto::etcdserverpb::RangeRequest { key: "r".into(), ..Default::default() }).await.is_err() {
             setup.supervise()?;
             let message = || {
-                let (violations, last) = (setup.violations.join("\n"), log::tail(&setup.members[number].log, 10));
+                let (violations, last) = (setup.violations.join("\n"), Log::new(&setup.members[number].log).tail(10));
                 format!("m{} is not serving: {violations}\n{last}", number + 1)
             };
             anyhow::ensure!(setup.violations.is_empty(), message());

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use testkit::{Process, Scratch, log, poll};
+use testkit::{Log, Process, Scratch, poll};
 
 /// A member that does nothing at all: the run waits for it to serve.
 fn idle(directory: &Path) -> PathBuf {
@@ -49,7 +49,7 @@ fn nothing_is_left_of_a_run_that_was_killed() {
     let mut first = run(&directory);
     let own = directory.join("runs").join(first.pid().to_string());
     let members = || {
-        assert_eq!(first.exit_status(), None, "{}", log::read(&directory.join("chaos.log")));
+        assert_eq!(first.exit_status(), None, "{}", Log::new(directory.join("chaos.log")).tail(usize::MAX));
         // A script's command line begins with its shell.
         processes(&program).into_iter().filter(|pid| command_line(*pid).starts_with("/bin/sh")).count()
     };

@@ -145,7 +145,7 @@ impl Pair {
                     self.real.streams.close(number);
                 }
                 self.ours.streams.leave(leader);
-                self.ours.cluster.members[leader].kill();
+                self.ours.cluster.members[leader].crash();
                 self.ours.ready().await.map(|_| ()).map_err(|error| Stop::Mismatch(at, format!("{error:#}")))
             }
             Step::Restart => {

@@ -191,9 +191,9 @@ impl Cluster {
             self.nodes[index].member.signal(Signal::TERM);
             self.load.shared().clients.remove(self.nodes[index].name());
             let member = &mut self.nodes[index].member;
-            let status = member.ended().await;
+            let status = member.ended().await.status;
             let is_clean = status.success() || status.signal() == Some(Signal::TERM.as_raw());
-            ensure!(is_clean, "{title} has stopped with {status}: {}", member.log.display());
+            ensure!(is_clean, "{title} has stopped with {status}: {}", member.log);
             return Ok(());
         }
         // After a kill under load, etcd 3.5.1 can lack a write: its database may record an entry as applied before it
@@ -220,7 +220,7 @@ impl Cluster {
 
     /// Ends a member with SIGKILL, possibly during requests of the load.
     pub fn kill(&mut self, index: usize) {
-        self.nodes[index].member.kill();
+        self.nodes[index].member.crash();
         self.load.shared().clients.remove(self.nodes[index].name());
     }
 }

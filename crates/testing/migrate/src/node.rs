@@ -5,7 +5,7 @@ use anyhow::Result;
 use quorate_client::{Client, Config, Credentials};
 use std::path::PathBuf;
 use std::time::Duration;
-use testkit::Member;
+use testkit::{Log, Member};
 
 /// The password of every user.
 pub const PASSWORD: &str = "secret";
@@ -39,11 +39,22 @@ pub struct Node {
     pub initial_flags: Vec<String>,
     pub settings: Settings,
     logs: u32,
+    /// The file of the last process.
+    log: PathBuf,
 }
 
 impl Node {
     pub fn new(member: Member, settings: Settings) -> Node {
-        Node { member, id: 0, is_learner: false, program: None, initial_flags: Vec::new(), settings, logs: 0 }
+        Node {
+            member,
+            id: 0,
+            is_learner: false,
+            program: None,
+            initial_flags: Vec::new(),
+            settings,
+            logs: 0,
+            log: PathBuf::new(),
+        }
     }
 
     pub fn name(&self) -> &str {
@@ -71,13 +82,19 @@ impl Node {
         self.member.data.with_extension(format!("{:02}-{title}.log", self.logs))
     }
 
+    /// What the last process has logged so far. It steers and classifies kills, which may come at any moment.
+    pub fn log_so_far(&self) -> String {
+        String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
+    }
+
     /// Starts the process, with further flags for this start only. Does not wait until it serves.
     pub fn start(&mut self, program: Program, further: &[&str]) -> Result<()> {
         let Settings { release, has_snapshots, .. } = self.settings;
-        (self.member.program, self.member.log) = match program {
+        (self.member.program, self.log) = match program {
             Program::Etcd => (release.program("etcd"), self.next_log("etcd")),
             Program::Quorate => (testkit::our_program(), self.next_log("quorate")),
         };
+        self.member.log = Log::new(&self.log);
         self.program = Some(program);
         self.member.arguments = self.initial_flags.iter().cloned().chain(self.wal_dir_flag()).collect();
         self.member.add_identity_flags();

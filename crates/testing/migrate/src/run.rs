@@ -125,7 +125,7 @@ fn count_snapshots(directory: &Path, tally: &mut Tally) -> Result<()> {
         let path = entry?.path();
         for (end, program) in [("-etcd.log", "etcd"), ("-quorate.log", "Quorate")] {
             if path.to_string_lossy().ends_with(end) {
-                let count = testkit::log::read(&path).matches(SNAPSHOT_INSTALLED).count();
+                let count = String::from_utf8_lossy(&fs::read(&path)?).matches(SNAPSHOT_INSTALLED).count();
                 tally.add(format!("snapshots installed by {program}"), count);
             }
         }

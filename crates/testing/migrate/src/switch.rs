@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::time::Instant;
-use testkit::{POLL, Process, Release, TIMEOUT, command, log};
+use testkit::{Log, POLL, Process, Release, TIMEOUT, command};
 
 /// The most kills of one import or export.
 const KILLS_MAX: u32 = 3;
@@ -53,14 +53,13 @@ fn interrupt_import(cluster: &mut Cluster, index: usize, rng: &mut Rng) -> Resul
     let moment = Moment::choose(node.directories(), IMPORT_MOVES, rng);
     // Syncs separate the file operations in time, so that a kill can land between any two.
     node.start(Program::Quorate, &["--unsafe-no-fsync=false"])?;
-    let member = &mut node.member;
     let is_done = |output: &str| output.contains(IMPORT_DONE) || output.contains(QUORATE_STARTED);
-    moment.wait(|| member.exit_status().is_some() || is_done(&member.output()))?;
-    if member.exit_status().is_some() {
-        bail!("{}", member.describe_exit().unwrap_or_default());
+    moment.wait(|| node.member.exit_status().is_some() || is_done(&node.log_so_far()))?;
+    if let Some(exit) = node.member.describe_exit() {
+        bail!("{exit}");
     }
-    member.kill();
-    let output = member.output();
+    node.member.crash();
+    let output = node.log_so_far();
     cluster.tally.count(match (output.contains(IMPORT_BEGUN), is_done(&output)) {
         (true, false) => format!("kills: inside an import, {}", moment.phase()),
         _ => "kills: outside an import".to_owned(),
@@ -81,7 +80,7 @@ pub async fn join(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
 async fn expect_guard(cluster: &mut Cluster, index: usize, rng: &mut Rng) -> Result<()> {
     cluster.stop_or_kill(index, rng).await?;
     let runs = start_etcd(cluster, index).await?;
-    ensure!(!runs, "etcd runs on Quorate's directory: {}", cluster.nodes[index].member.log.display());
+    ensure!(!runs, "etcd runs on Quorate's directory: {}", cluster.nodes[index].member.log);
     cluster.tally.count("etcd exits: on Quorate's directory");
     cluster.start(index, Program::Quorate).await
 }
@@ -120,7 +119,7 @@ pub async fn export(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
         ensure!(
             status.signal() == Some(Signal::KILL.as_raw()),
             "the export failed with {status}:\n{}",
-            log::read(&log)
+            Log::new(&log).tail(usize::MAX)
         );
         cluster.tally.count(format!("kills: inside an export, {}", moment.phase()));
         if rng.bool() && try_etcd(cluster, index, "a killed export").await? {
@@ -129,7 +128,7 @@ pub async fn export(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
     }
     let (process, log) = start_export(cluster, index)?;
     let status = process.wait().context("the export does not end")?;
-    ensure!(status.success(), "the export failed with {status}:\n{}", log::read(&log));
+    ensure!(status.success(), "the export failed with {status}:\n{}", Log::new(&log).tail(usize::MAX));
     cluster.start(index, Program::Etcd).await
 }
 
@@ -146,8 +145,9 @@ async fn try_etcd(cluster: &mut Cluster, index: usize, after: &str) -> Result<bo
     let runs = start_etcd(cluster, index).await?;
     cluster.tally.count(format!("etcd {}: after {after}", if runs { "runs" } else { "exits" }));
     if runs {
-        let member = &cluster.nodes[index].member;
-        ensure!(member.output().contains(ETCD_RESTARTED), "etcd runs without its log: {}", member.log.display());
+        let log = &cluster.nodes[index].member.log;
+        let start = log.through(ETCD_STARTED, |line| line.contains(ETCD_STARTED)).await;
+        ensure!(start.contains(ETCD_RESTARTED), "etcd runs without its log: {log}");
         cluster.wait_until_serving(index).await.with_context(|| format!("etcd has started after {after}"))?;
         cluster.wait_for_writes(20).await?;
         check(cluster).await.with_context(|| format!("etcd has started after {after}"))?;
@@ -158,17 +158,18 @@ async fn try_etcd(cluster: &mut Cluster, index: usize, after: &str) -> Result<bo
 /// Starts etcd. Returns false if it exits before it has opened its data; a later exit is not a refusal.
 async fn start_etcd(cluster: &mut Cluster, index: usize) -> Result<bool> {
     cluster.nodes[index].start(Program::Etcd, &[])?;
-    let (member, deadline) = (&mut cluster.nodes[index].member, Instant::now() + TIMEOUT);
+    let node = &mut cluster.nodes[index];
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let has_exited = member.exit_status().is_some();
-        if member.output().contains(ETCD_STARTED) {
+        let has_exited = node.member.exit_status().is_some();
+        if node.log_so_far().contains(ETCD_STARTED) {
             return Ok(true);
         }
         if has_exited {
-            member.kill();
+            node.member.crash();
             return Ok(false);
         }
-        ensure!(Instant::now() < deadline, "etcd neither starts nor exits: {}", member.log.display());
+        ensure!(Instant::now() < deadline, "etcd neither starts nor exits: {}", node.member.log);
         tokio::time::sleep(POLL).await;
     }
 }

@@ -108,15 +108,15 @@ impl Cluster {
                 member.signal(Signal::TERM);
                 retry("stop a member", async || member.exit_status().context("it still runs")).await?;
             }
-            member.kill();
+            member.crash();
             let missed = if is_long { self.plan.snapshot_count() * 5 / 4 } else { self.plan.rate.into() };
             self.plan.until_over(self.progress.wait_for("txns", missed)).await;
-            let installs = |member: &Member| member.output().matches("applying snapshot").count();
-            let before = installs(&member);
+            let log = self.directory.join(format!("{}.log", member.name));
+            let before = installs(&log)?;
             member.try_start()?;
             self.wait_until_serving(number, &mut member).await?;
             self.progress.count("restarts");
-            (before..installs(&member)).for_each(|_| self.progress.count("snapshots installed"));
+            (before..installs(&log)?).for_each(|_| self.progress.count("snapshots installed"));
         }
         Ok(())
     }
@@ -166,11 +166,16 @@ impl Cluster {
         for member in &self.members {
             let mut member = member.lock().await;
             check_running(&mut member)?;
-            member.kill();
+            member.crash();
             std::fs::remove_dir_all(&member.data)?;
         }
         Ok(())
     }
+}
+
+/// The snapshots that a log reports so far. A line that is still queued is missed.
+fn installs(log: &Path) -> Result<usize> {
+    Ok(String::from_utf8_lossy(&std::fs::read(log)?).matches("applying snapshot").count())
 }
 
 /// Fails if the member has exited by itself.

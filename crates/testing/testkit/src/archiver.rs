@@ -1,8 +1,7 @@
 //! Runs `etcdctl archive run`, and waits for its metrics and log lines.
 
-use crate::{Member, Ports, http1, ours, until};
+use crate::{Member, Ports, Stopped, http1, ours, until};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
-use rustix::process::Signal;
 use serde_json::Value;
 use std::path::Path;
 
@@ -22,6 +21,8 @@ impl Archiver {
         let ports = Ports::reserve();
         let port = ports.port(0);
         let mut process = Member::new(&format!("archiver-{port}"), ours("etcdctl"), directory, port, 0);
+        // An earlier archiver may have had this port, and thus this file.
+        process.log = process.log.rest();
         process.flags(&["archive", "run", location, "--endpoints", endpoints, "--listen-metrics", &process.endpoint()]);
         process.environment.push(("TMPDIR".to_owned(), directory.display().to_string()));
         process.working_directory = Some(directory.to_owned());
@@ -46,26 +47,24 @@ impl Archiver {
         self.reaches("restorable_revision", revision as f64).await;
     }
 
-    /// Waits until the log has a line with this `msg`, and returns the last one.
+    /// Waits for the first line with this `msg`, and returns it.
     pub async fn logged(&self, message: &str) -> Value {
-        until(&format!("the archiver logs {message:?}"), async || {
-            let output = self.process.output();
-            output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()).rfind(|it| it["msg"] == message)
-        })
-        .await
+        let line = self.process.logged(&format!("\"msg\":{}", Value::from(message))).await;
+        serde_json::from_str(&line).expect("a record")
     }
 
     /// Sends SIGTERM. The process must exit with 0.
-    pub async fn stop(&mut self) {
-        self.process.signal(Signal::TERM);
-        assert_eq!(self.process.ended().await.code(), Some(0));
+    pub async fn stop(&mut self) -> Stopped {
+        let stopped = self.process.terminate().await;
+        assert_eq!(stopped.status.code(), Some(0));
+        stopped
     }
 }
 
 impl Drop for Archiver {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            println!("\n--- the end of {}\n{}", self.process.log.display(), self.process.log_tail(LOG_LINES_SHOWN));
+            println!("\n--- the end of {}\n{}", self.process.log, self.process.log.tail(LOG_LINES_SHOWN));
         }
     }
 }

@@ -3,6 +3,8 @@
 //! Processes are killed when their [`Cluster`] is dropped. If the test panics, the ends of all logs are printed and the
 //! directories are kept.
 
+use crate::durable;
+use crate::log::{Search, Stopped};
 use crate::member::Member;
 use crate::paths::new_directory;
 use crate::ports::Ports;
@@ -85,9 +87,37 @@ impl Cluster {
         self.members.iter_mut().filter(|member| !member.is_running()).for_each(Member::start);
     }
 
-    /// Sends SIGKILL to all members and waits for their exit.
-    pub fn kill_all(&mut self) {
-        self.members.iter_mut().for_each(Member::kill);
+    /// Calls [`Member::crash`] for all members.
+    pub fn crash_all(&mut self) {
+        self.members.iter_mut().for_each(Member::crash);
+    }
+
+    /// Waits as [`Member::kill_when_durable`] does, for all running members, and leaves them running.
+    pub async fn wait_until_durable(&self) {
+        for member in self.members.iter().filter(|member| member.is_running()) {
+            durable::wait(member).await;
+        }
+    }
+
+    /// Like [`Member::kill_when_durable`]. No member is killed before the data of all is durable.
+    pub async fn kill_all_when_durable(&mut self) {
+        self.wait_until_durable().await;
+        self.crash_all();
+    }
+
+    /// Calls [`Member::terminate`] for one running member after the other.
+    pub async fn terminate_all(&mut self) -> Vec<Stopped> {
+        let mut stopped = Vec::new();
+        for member in self.members.iter_mut().filter(|member| member.is_running()) {
+            stopped.push(member.terminate().await);
+        }
+        stopped
+    }
+
+    /// Waits until any member logs a line that `accept` accepts.
+    pub async fn any_logged(&self, what: &str, mut accept: impl FnMut(&str) -> bool) {
+        let mut searches: Vec<Search> = self.members.iter().map(|member| Search::new(&member.log, what)).collect();
+        until(what, async || searches.iter_mut().find_map(|search| search.advance(&mut accept))).await;
     }
 
     /// A client of all members.
@@ -151,7 +181,7 @@ impl Cluster {
     /// Kills a follower of three members, and makes the other follower the leader. A new leader retains no entries for
     /// a member that is down, so it will send a snapshot. Returns the new leader.
     pub async fn kill_for_snapshot(&mut self, number: usize) -> usize {
-        self.members[number].kill();
+        self.members[number].crash();
         let successor = 3 - number - self.leader().await;
         self.make_leader(successor).await;
         successor
@@ -207,13 +237,13 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.kill_all();
+            self.crash_all();
             let _ = std::fs::remove_dir_all(&self.directory);
             return;
         }
         for member in &mut self.members {
-            println!("\n--- the end of the log of {} ({})", member.name, member.log.display());
-            println!("{}", member.log_tail(LOG_LINES_SHOWN));
+            println!("\n--- the end of the log of {} ({})", member.name, member.log);
+            println!("{}", member.log.tail(LOG_LINES_SHOWN));
             if let Some(status) = member.exit_status() {
                 println!("{} exited unexpectedly: {status}", member.name);
             }

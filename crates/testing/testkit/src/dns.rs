@@ -1,9 +1,9 @@
 //! A real DNS server for one test, in namespaces of its own.
 
+use crate::log::Log;
 use crate::member::Member;
 use crate::process::Process;
-use crate::wait::poll;
-use crate::{command, log, tier};
+use crate::{command, tier};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -71,7 +71,7 @@ impl Dns {
         dnsmasq.args(["--listen-address=127.0.0.1", "--bind-interfaces", "--log-queries", "--log-facility=-"]);
         let server = Process::spawn_logged(dnsmasq.args(records), &file);
         self.server = Some(server.expect("dnsmasq is needed: apt-get install dnsmasq-base"));
-        poll(|| log::read(&file), |text| text.contains("started"));
+        Log::new(file).block_until("started");
     }
 
     /// Stops the server.

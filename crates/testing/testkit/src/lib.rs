@@ -11,6 +11,7 @@ mod cluster;
 pub mod command;
 pub mod damage;
 pub mod dns;
+mod durable;
 pub mod grpc;
 pub mod http1;
 pub mod http2;
@@ -37,6 +38,7 @@ mod wait;
 
 pub use cluster::{Cluster, ELECTION, ELECTIONS, STABLE, STABLE_ELECTION};
 pub use keys::{appears, disappears, keys, keys_below};
+pub use log::{Log, Stopped};
 pub use member::Member;
 pub use no_ipv6::without_ipv6;
 pub use paths::{Scratch, new_directory, project_root};

@@ -1,10 +1,11 @@
 //! The launcher: one member of Quorate or etcd, with its flags and its process.
 
+use crate::log::{self, Log, Stopped};
 use crate::ports::Ports;
 use crate::process::Process;
 use crate::slow_disk::SlowDisk;
-use crate::wait::{TIMEOUT, until};
-use crate::{command, log};
+use crate::wait::TIMEOUT;
+use crate::{command, durable};
 use proto::etcdserverpb::StatusResponse;
 use quorate_client::{Client, Config, Tls};
 use rustix::process::Signal;
@@ -31,8 +32,8 @@ pub struct Member {
     pub working_directory: Option<PathBuf>,
     /// Its data directory.
     pub data: PathBuf,
-    /// The file for its stdout and stderr.
-    pub log: PathBuf,
+    /// Its stdout and stderr, across restarts.
+    pub log: Log,
     /// The port for clients, on 127.0.0.1.
     pub client_port: u16,
     /// The port for other members, on 127.0.0.1.
@@ -40,7 +41,8 @@ pub struct Member {
     /// The TLS settings of its clients. `None` if its URLs are plain text.
     pub tls: Option<Tls>,
     disk: Option<SlowDisk>,
-    process: Option<Process>,
+    /// The process, and the log from its start on.
+    process: Option<(Process, Log)>,
 }
 
 impl Member {
@@ -53,7 +55,7 @@ impl Member {
             environment: Vec::new(),
             working_directory: None,
             data: directory.join(name),
-            log: directory.join(format!("{name}.log")),
+            log: Log::new(directory.join(format!("{name}.log"))),
             client_port,
             peer_port,
             tls: None,
@@ -172,12 +174,15 @@ impl Member {
     pub fn try_start(&mut self) -> io::Result<()> {
         assert!(self.process.is_none(), "{} is already running", self.name);
         // This reads the log, which would block forever in the thread that a slow disk intercepts.
-        let log = log::append(&self.log)?;
+        let log = log::append(self.log.path())?;
+        let run = self.log.rest();
+
         let spawn = || Process::spawn_into(&mut self.command(), log);
-        self.process = Some(match &self.disk {
+        let process = match &self.disk {
             Some(disk) => disk.attach(spawn)??,
             None => spawn()?,
-        });
+        };
+        self.process = Some((process, run));
         Ok(())
     }
 
@@ -193,20 +198,23 @@ impl Member {
 
     /// The status of a process that has exited by itself.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
-        self.process.as_mut()?.exit_status()
+        self.process.as_mut()?.0.exit_status()
     }
 
     /// If the process has exited by itself: its status, the first line about a panic, and the end of its log.
     pub fn describe_exit(&mut self) -> Option<String> {
-        let (status, output) = (self.exit_status()?, self.output());
+        let (process, log) = self.process.as_mut()?;
+        let status = process.exit_status()?;
+        let stopped = log.wait_for_exit(process);
+
         // Go prints many lines after the reason.
-        let panic = output.lines().find(|line| line.contains("panic")).unwrap_or_default();
+        let panic = stopped.log.lines().find(|line| line.contains("panic")).unwrap_or_default();
         let (name, program) = (&self.name, self.program.display());
-        Some(format!("{name} ({program}) exited with {status}: {panic}\n{}", self.log_tail(EXIT_LINES)))
+        Some(format!("{name} ({program}) exited with {status}: {panic}\n{}", stopped.tail(EXIT_LINES)))
     }
 
     fn process(&self) -> &Process {
-        self.process.as_ref().expect("the process is running")
+        &self.process.as_ref().expect("the process is running").0
     }
 
     /// The id of its running process.
@@ -223,9 +231,22 @@ impl Member {
         kib << 10
     }
 
-    /// Sends SIGKILL and waits for the process to exit.
-    pub fn kill(&mut self) {
+    /// Sends SIGKILL at once, and waits for the exit.
+    ///
+    /// Queued log lines are lost, and the files may lack all that the member writes in the background. A test that
+    /// depends on their contents calls [`Member::kill_when_durable`].
+    pub fn crash(&mut self) {
         self.process = None;
+    }
+
+    /// Like [`Member::crash`], once both logs and `member/progress` have all that the cluster has committed, and
+    /// `member/reserve` exists. Of etcd, it only awaits that it has applied those entries.
+    ///
+    /// The member must be a running voter with a quorum, and accept [`Member::client`].
+    pub async fn kill_when_durable(&mut self) {
+        assert!(self.is_running(), "{} is not running", self.name);
+        durable::wait(self).await;
+        self.crash();
     }
 
     /// Sends a signal without waiting for the process.
@@ -239,43 +260,34 @@ impl Member {
     }
 
     /// Blocks until the process exits.
-    pub fn wait(&mut self) -> ExitStatus {
-        let status = self.process.take().expect("the process is running").wait();
-        status.unwrap_or_else(|| panic!("timed out after {TIMEOUT:?} waiting until {} exits", self.name))
+    pub fn wait(&mut self) -> Stopped {
+        let (mut process, log) = self.process.take().expect("the process is running");
+        log.wait_for_exit(&mut process)
     }
 
     /// Waits for the process to exit.
-    pub async fn ended(&mut self) -> ExitStatus {
-        let process = self.process.take().expect("the process is running");
-        let status = tokio::task::spawn_blocking(move || process.wait()).await.expect("waiting does not panic");
-        status.unwrap_or_else(|| panic!("timed out after {TIMEOUT:?} waiting until {} exits", self.name))
+    pub async fn ended(&mut self) -> Stopped {
+        let (mut process, log) = self.process.take().expect("the process is running");
+        tokio::task::spawn_blocking(move || log.wait_for_exit(&mut process)).await.expect("the process exits in time")
     }
 
-    /// Sends SIGTERM, and waits for the exit.
-    pub async fn terminate(&mut self) {
+    /// Sends SIGTERM, and waits for the exit. A paused member is resumed, but a hung disk must be released first.
+    pub async fn terminate(&mut self) -> Stopped {
         self.signal(Signal::TERM);
-        self.ended().await;
+        self.signal(Signal::CONT);
+        self.ended().await
     }
 
-    /// Its stdout and stderr so far, across restarts.
-    ///
-    /// A separate thread writes the log. A line can appear after the response to its request, and SIGKILL can lose it.
-    /// Use [`Member::logged`] to expect a line from a running process.
-    pub fn output(&self) -> String {
-        log::read(&self.log)
-    }
-
-    /// Waits until a complete line of [`Member::output`] contains `text`, and returns the first such line.
+    /// Waits for the first line of its log that contains `text`, and returns it. [`Log`] has the other waits.
     pub async fn logged(&self, text: &str) -> String {
-        until(&format!("{} logs {text:?}", self.name), async || {
-            log::complete_lines(&self.output()).find(|line| line.contains(text)).map(str::to_owned)
-        })
-        .await
+        self.log.line(text).await
     }
 
-    /// The last lines of [`Member::output`].
-    pub fn log_tail(&self, count: usize) -> String {
-        log::tail(&self.log, count)
+    /// Discards the log of the earlier runs.
+    pub fn clear_log(&mut self) {
+        assert!(!self.is_running(), "{} is running", self.name);
+        std::fs::write(self.log.path(), "").expect("the log can be written");
+        self.log = Log::new(self.log.path());
     }
 
     /// A client of this member alone.

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
+use testkit::Log;
 
 use anyhow::{Context, Result, bail, ensure};
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
@@ -53,7 +54,7 @@ impl Drivers {
         // The loop also ends if this process is killed.
         spin.args(["-c", "while kill -0 $PPID; do :; done"]);
         let log = cluster.directory.join("busy.log");
-        let spinning = (0..busy).map(|_| started::spawn(&mut spin, &log)).collect::<Result<Vec<_>>>()?;
+        let spinning = (0..busy).map(|_| started::spawn(&mut spin, &Log::new(&log))).collect::<Result<Vec<_>>>()?;
         let report = output(cluster, command);
         spinning.into_iter().for_each(started::end);
         read_go(&report?)
@@ -130,7 +131,7 @@ fn urls(cluster: &Cluster, to: Members) -> Result<String> {
 fn output(cluster: &Cluster, mut command: Command) -> Result<String> {
     let log = cluster.directory.join("driver.log");
     fs::write(&log, "")?;
-    let pid = started::spawn(&mut command, &log)?;
+    let pid = started::spawn(&mut command, &Log::new(&log))?;
     let status = started::wait_for(pid, TIMEOUT);
     started::end(pid);
     let text = fs::read_to_string(&log)?;

@@ -17,6 +17,7 @@ use sim::model::Model;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use testkit::Log;
 
 /// The revision bump that etcd's documentation suggests, so that no client sees the revision decrease.
 const BUMP: i64 = 1_000_000_000;
@@ -117,7 +118,7 @@ fn run(setup: &mut Setup, program: &Path, trials: &[Trial], model: &Model, findi
             Some(Err(error)) => record_error(&error, &format!("a request to {}", trial.name()), findings),
             None => {}
         }
-        findings.violations.extend(testkit::log::panics(&member.log));
+        findings.violations.extend(Log::new(&member.log).panics());
         member.kill();
         fs::remove_dir_all(&trial.data_dir)?;
     }

@@ -5,7 +5,7 @@ use testkit::{Cluster, Member, command, http1, ours};
 fn put(member: &Member, user: &str) -> String {
     let mut etcdctl = command::new(ours("etcdctl"));
     etcdctl.args(["--endpoints", &member.endpoint(), "--dial-timeout=40s", "--command-timeout=40s"]);
-    etcdctl.env("ETCDCTL_PASSWORD_FILE", member.log.with_file_name("password"));
+    etcdctl.env("ETCDCTL_PASSWORD_FILE", member.data.with_file_name("password"));
     let output = command::run(etcdctl.arg(format!("--user={user}")).args(["put", "key", "value"]), b"");
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
@@ -27,8 +27,7 @@ async fn no_request_precedes_authentication_and_only_the_first_password_counts()
             assert_eq!(put(member, "root").starts_with("OK\n"), content.starts_with("first"));
         }
         for member in &mut cluster.members {
-            member.terminate().await;
-            assert!(!member.output().contains(content.trim()));
+            assert!(!member.terminate().await.log.contains(content.trim()));
         }
     }
 }

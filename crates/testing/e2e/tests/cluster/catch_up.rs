@@ -21,7 +21,7 @@ async fn catch_up_after(title: &str, catch_up_entries: &str, missed: usize, awai
     let load = Load::start(&cluster, "load", 8, &present);
     load.wait_for_writes(50).await;
     cluster.kill_for_snapshot(away).await;
-    let output_before = cluster.members[away].output().len();
+    cluster.members[away].clear_log();
     load.wait_for_writes(missed).await;
     let revision = cluster.members[present[0]]
         .status()
@@ -40,17 +40,18 @@ async fn catch_up_after(title: &str, catch_up_entries: &str, missed: usize, awai
     load::expect_all(&cluster.members[away].client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
     if let Some(text) = awaited {
-        testkit::until(text, async || cluster.members[away].output()[output_before..].contains(text).then_some(()))
-            .await;
+        cluster.members[away].logged(text).await;
     }
+    // The crash must lose no line.
+    crate::records::mark(&cluster.members[away]).await;
 
     // The received state survives a crash.
-    cluster.members[away].kill();
+    cluster.members[away].crash();
     cluster.members[away].start();
     cluster.leader().await;
     load::expect_all(&cluster.members[away].client(), "load", &acknowledged).await;
     cluster.wait_until_consistent().await;
-    cluster.members[away].output()[output_before..].to_owned()
+    cluster.members[away].terminate().await.log
 }
 
 #[tokio::test]
@@ -121,12 +122,9 @@ async fn killed_while_catching_up() {
     for _ in 0..4 {
         cluster.kill_for_snapshot(away).await;
         load.wait_for_writes(150).await;
-        let offset = cluster.members[away].output().len();
+        let log = cluster.members[away].log.rest();
         cluster.members[away].start();
-        testkit::until("the member is catching up", async || {
-            cluster.members[away].output()[offset..].contains("applying snapshot").then_some(())
-        })
-        .await;
+        log.line("applying snapshot").await;
     }
     load.wait_for_writes(50).await;
     let acknowledged = load.stop().await;

@@ -78,13 +78,7 @@ pub async fn forged(title: &str, members: u16) -> Cluster {
             .expect("a put");
     }
     cluster.wait_until_consistent().await;
-    let (log, newest) = (revisions(&cluster, 1), b"as it was written 19");
-    testkit::until("the revision log is written", async || {
-        let bytes = std::fs::read(&log).expect("the revision log can be read");
-        bytes.windows(newest.len()).any(|part| part == newest).then_some(())
-    })
-    .await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     forge(&revisions(&cluster, 1), b"as it was written 7", b"as it was mangled 7");
     cluster.start_all();
     cluster.leader().await;
@@ -119,8 +113,7 @@ async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
     refused("a watch on the corrupt member", first_response(watched).await);
     let name = format!("\"member-id\":\"{:x}\"", named.member_id);
     let names = |line: &str| line.contains("differs from the majority") && line.contains(&name);
-    let is_logged = || cluster.members.iter().any(|member| member.output().lines().any(names));
-    testkit::until("the logs name the cause and the member", async || is_logged().then_some(())).await;
+    cluster.any_logged("the cause and the member", names).await;
 }
 
 /// Waits for the first response of a watch, or its error.

@@ -7,7 +7,7 @@ use http::Request;
 use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS, http1};
+use testkit::{Cluster, ELECTIONS, Stopped, http1};
 
 /// The newest file of a directory, by name.
 fn newest(directory: &Path) -> PathBuf {
@@ -24,7 +24,7 @@ async fn all_dead(title: &str) -> (Cluster, load::Acknowledged) {
     load.wait_for_writes(200).await;
     let acknowledged = load.stop().await;
     cluster.wait_until_consistent().await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     (cluster, acknowledged)
 }
 
@@ -110,7 +110,7 @@ async fn half_a_frame_at_the_end_of_the_revision_log_is_truncated() {
     let put = PutRequest { key: "next".into(), value: vec![7; 3_000].into(), ..PutRequest::default() };
     cluster.client().put(put).await.expect("a put");
     cluster.wait_until_consistent().await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     cluster.wait_until_consistent().await;
@@ -129,10 +129,7 @@ async fn one_dead(title: &str) -> (Cluster, usize, load::Acknowledged) {
     let read = || std::fs::read(&revisions).expect("the revision log can be read");
     testkit::until("the revision log is written", async || (read().len() > 20_000).then_some(())).await;
     let acknowledged = load.stop().await;
-    let (last, _) = acknowledged.iter().max_by_key(|(_, revision)| **revision).expect("there are writes");
-    let has_last = async || read().windows(last.len()).any(|part| part == last.as_bytes()).then_some(());
-    testkit::until("the revision log has the last write", has_last).await;
-    cluster.members[dead].kill();
+    cluster.members[dead].kill_when_durable().await;
     (cluster, dead, acknowledged)
 }
 
@@ -155,11 +152,9 @@ async fn a_flipped_bit(title: &str, directory: &str) {
     std::fs::write(&path, &bytes).expect("the file can be written");
     cluster.members[dead].flags(&["--auto-repair=false"]);
 
-    let output_before = cluster.members[dead].output().len();
     cluster.members[dead].start();
-    let status = cluster.members[dead].ended().await;
+    let Stopped { status, last_run: output, .. } = cluster.members[dead].ended().await;
     assert!(!status.success(), "the member exited with {status}");
-    let output = cluster.members[dead].output()[output_before..].to_owned();
     let plain: Vec<&str> = output.lines().filter(|line| !line.starts_with('{')).collect();
     assert_eq!(plain.len(), 1, "one plain line: {plain:#?}");
     let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
@@ -205,7 +200,7 @@ async fn the_scrub_and_reads_find_a_flipped_bit_in_an_older_segment() {
         cluster.client().put(put).await.expect("a put");
     }
     let index = testkit::until("the index file", async || std::fs::read(store.join("index")).ok()).await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     let file = std::fs::File::options().write(true).open(store.join(OLDEST)).expect("the segment is there");
     // This is in the value of revision 32. The scrub takes two seconds to get there.
     std::os::unix::fs::FileExt::write_all_at(&file, &[8], 61 << 19).expect("it can be written");
@@ -218,17 +213,15 @@ async fn the_scrub_and_reads_find_a_flipped_bit_in_an_older_segment() {
         if has_index {
             std::fs::write(store.join("index"), &index).expect("it can be written");
         }
-        let before = member.output().len();
         member.start();
         let served = testkit::until("the member exits", async || {
             let (port, request) = request.clone()?;
             http1::try_ask(port, request).await.ok().filter(|answer| answer.status == 200)
         });
-        let status = tokio::select! {
-            status = member.ended() => status,
+        let Stopped { status, last_run: output, .. } = tokio::select! {
+            stopped = member.ended() => stopped,
             _ = served => panic!("a damaged record was served"),
         };
-        let output = member.output()[before..].to_owned();
         assert_eq!(status.code(), Some(if has_index { 2 } else { 1 }), "{output}");
         assert!(output.contains(&format!("{OLDEST} is corrupt at offset")), "{output}");
         assert!(output.contains("do not delete this data") && !output.contains("panicked"), "{output}");
@@ -252,11 +245,9 @@ async fn a_log_that_lost_acknowledged_entries_stops_the_member() {
     let path = newest(&cluster.members[dead].data.join("member/log"));
     let bytes = written(&path);
     std::fs::write(&path, &bytes[..bytes.len() / 2]).expect("the log can be written");
-    let output_before = cluster.members[dead].output().len();
     cluster.members[dead].start();
-    let status = cluster.members[dead].ended().await;
+    let Stopped { status, last_run: output, .. } = cluster.members[dead].ended().await;
     assert!(!status.success(), "the member exited with {status}");
-    let output = cluster.members[dead].output()[output_before..].to_owned();
     assert!(output.contains("must be removed and added again"), "{output}");
     let client = cluster.client_of(&cluster.others(dead));
     load::expect_all(&client, "load", &acknowledged).await;

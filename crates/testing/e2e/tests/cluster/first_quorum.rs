@@ -1,6 +1,6 @@
 //! Logs and responses of a member before its cluster first reaches a quorum.
 
-use crate::records::{NO_QUORUM, records};
+use crate::records::{NO_QUORUM, first_records, mark, records};
 use crate::{SHORT, SHORT_ELECTION};
 use std::time::Duration;
 use testkit::{Cluster, Member, http1};
@@ -35,11 +35,7 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
     let mut cluster = Cluster::plan("first-quorum", 3, &SHORT);
     cluster.members[0].start();
     let first = &cluster.members[0];
-    let lines = testkit::until("the missing members are logged three times", async || {
-        let records = records(first, NO_QUORUM);
-        (records.len() >= 3).then_some(records)
-    })
-    .await;
+    let lines = first_records(first, NO_QUORUM, 3).await;
     // Three election timeouts, then twice and four times as long.
     for (line, timeouts) in lines.iter().zip([3, 9, 21]) {
         let least = (SHORT_ELECTION * timeouts).as_secs();
@@ -61,7 +57,7 @@ async fn the_log_names_missing_members_until_there_is_a_leader() {
     cluster.leader().await;
     // The log is in chronological order.
     testkit::until("the election is logged after the last warning", async || {
-        let output = cluster.members[0].output();
+        let output = mark(&cluster.members[0]).await;
         (output.rfind("elected leader") > output.rfind(NO_QUORUM)).then_some(())
     })
     .await;
@@ -84,28 +80,28 @@ async fn probes_are_answered_at_once_on_the_metrics_port() {
 
 #[tokio::test]
 async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
+    const IGNORED: &str = "flag is ignored: the data directory already contains a member";
     let mut cluster = Cluster::start("first-flags", 1, &[]).await;
-    let ignored = |member: &Member| -> Vec<String> {
-        let records = records(member, "flag is ignored: the data directory already contains a member");
+    let ignored = |log: &str| -> Vec<String> {
+        let records = records(log, IGNORED);
         records.iter().map(|record| record["flag"].as_str().expect("it names the flag").to_owned()).collect()
     };
     let id = cluster.id(0).await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     cluster.members[0].start();
     cluster.leader().await;
-    cluster.members[0].terminate().await;
-    assert!(ignored(&cluster.members[0]).is_empty(), "the same flags again");
+    assert!(ignored(&cluster.members[0].terminate().await.log).is_empty(), "the same flags again");
 
     let also = format!("{},m2=http://127.0.0.1:1", cluster.members[0].pair());
     cluster.members[0].flags(&["--initial-cluster-token", "another", "--initial-cluster", &also]);
     cluster.members[0].start();
     cluster.leader().await;
-    testkit::until("both flags are logged", async || (ignored(&cluster.members[0]).len() >= 2).then_some(())).await;
-    assert_eq!(ignored(&cluster.members[0]), ["initial-cluster-token", "initial-cluster"]);
+    first_records(&cluster.members[0], IGNORED, 2).await;
+    assert_eq!(ignored(&mark(&cluster.members[0]).await), ["initial-cluster-token", "initial-cluster"]);
     assert_eq!(cluster.id(0).await, id, "the member keeps its id");
 
     // The peer URL changes without a member update.
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     cluster.members[0].flags(&["--initial-advertise-peer-urls", "http://127.0.0.1:1"]);
     cluster.members[0].start();
     cluster.leader().await;
@@ -139,18 +135,19 @@ mod with_etcd {
         let list = cluster.members[1].client().member_list(list).await.expect("a list");
         assert_eq!(list.members.len(), 3, "the surviving member lists the learner");
 
-        cluster.members[0].kill();
+        cluster.members[0].crash();
         let stays = &cluster.members[1];
         testkit::until("there is no leader", async || (stays.status().await?.leader == 0).then_some(())).await;
         cluster.members[2].start();
         let joiner = &cluster.members[2];
-        let record = testkit::until("the member logs the reason", async || records(joiner, UNREACHED).pop()).await;
+        let record = first_records(joiner, UNREACHED, 1).await.remove(0);
         assert_eq!(record["peer-urls"], serde_json::json!([url]));
         // The member list that it fetched includes the member that is down.
         let gone = cluster.members[0].peer_url();
         let unreachable = record["lacking"].as_array().expect("a list");
         assert!(unreachable.len() == 1 && unreachable[0].as_str().is_some_and(|one| one.contains(&gone)), "{record}");
-        assert!(records(joiner, NO_QUORUM).is_empty(), "{}", joiner.output());
+        let log = mark(joiner).await;
+        assert!(records(&log, NO_QUORUM).is_empty(), "{log}");
 
         cluster.members[0].start();
         // A learner cannot campaign, so it does not forget a leader that is only silent.
@@ -159,11 +156,7 @@ mod with_etcd {
         cluster.members[..2].iter().for_each(Member::pause);
         let joiner = &cluster.members[2];
         const SILENT: &str = "the leader is unresponsive: too few members are reachable for a quorum";
-        let lines = testkit::until("the silent leader is logged twice", async || {
-            let records = records(joiner, SILENT);
-            (records.len() >= 2).then_some(records)
-        })
-        .await;
+        let lines = first_records(joiner, SILENT, 2).await;
         assert!(lines.iter().all(|record| record["leader"] == names[led]), "{lines:?}");
         // The first line may precede the timeout of the connections.
         let unreachable = lines[1]["lacking"].as_array().expect("a list");
@@ -171,11 +164,11 @@ mod with_etcd {
             unreachable.iter().any(|one| one.as_str().is_some_and(|one| one.starts_with(&format!("{name}: "))))
         };
         assert!(unreachable.len() == 2 && names.iter().all(found), "{lines:?}");
-        cluster.members[..2].iter_mut().for_each(Member::kill);
+        cluster.members[..2].iter_mut().for_each(Member::crash);
         cluster.start_all();
         cluster.leader().await;
         testkit::until("the learner reconnects and stops warning", async || {
-            let output = cluster.members[2].output();
+            let output = mark(&cluster.members[2]).await;
             let last = output.rfind(SILENT)?;
             output[last..].contains("established TCP streaming connection").then_some(())
         })

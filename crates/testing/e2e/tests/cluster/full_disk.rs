@@ -1,7 +1,7 @@
 //! With a full disk, a member reports the condition in its status, probes and log. It refuses writes, serves everything
 //! else, and resumes when space is free. No acknowledged write is lost.
 
-use crate::records::all_records;
+use crate::records::{all_records, mark};
 use proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
     LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, WatchCreateRequest,
@@ -85,8 +85,8 @@ async fn page(member: &Member, path: &str) -> (u16, String) {
 }
 
 /// The log records whose message starts with this text.
-fn records(member: &Member, message: &str) -> Vec<Value> {
-    let records = all_records(member).into_iter();
+fn records(log: &str, message: &str) -> Vec<Value> {
+    let records = all_records(log).into_iter();
     records.filter(|record| record["msg"].as_str().is_some_and(|output| output.starts_with(message))).collect()
 }
 
@@ -107,9 +107,8 @@ async fn expect_full_disk_reported(member: &Member) {
     let waits = (503, format!("{{\"health\":\"false\",\"reason\":\"RANGE ERROR:{FULL}\"}}\n"));
     assert!(health == reads || health == waits, "{health:?}");
 
-    let last =
-        testkit::until("the member logs it", async || records(member, "no space left on device: writes to the ").pop())
-            .await;
+    let message = "no space left on device: writes to the ";
+    let last = testkit::until("the member logs it", async || records(&mark(member).await, message).pop()).await;
     let file = last["file"].as_str().expect("a file");
     assert!(file.starts_with(member.data.to_str().expect("UTF-8")), "{last}");
     assert_eq!(last["error"], "No space left on device (os error 28)");
@@ -125,13 +124,14 @@ async fn expect_recovered(member: &Member) {
     assert!(member.status().await.expect("a status").errors.is_empty());
     // The record is logged after the member becomes ready.
     let (recovered, begun) = testkit::until("the recovery is logged", async || {
-        let full = records(member, "no space left on device: writes to the ");
-        let recovered = records(member, "disk space is available again; writes to the ");
+        let log = mark(member).await;
+        let full = records(&log, "no space left on device: writes to the ");
+        let recovered = records(&log, "disk space is available again; writes to the ");
         let begun = full.iter().filter(|record| record["waited"].is_null()).count();
         (recovered.len() >= begun).then_some((recovered, begun))
     })
     .await;
-    assert_eq!(recovered.len(), begun, "one record for each blocked log: {}", member.output());
+    assert_eq!(recovered.len(), begun, "one record for each blocked log: {recovered:?}");
     assert!(recovered.iter().all(|record| record["waited"].is_string()), "{recovered:?}");
 }
 
@@ -173,13 +173,13 @@ mod privileged {
         let acknowledged = load.stop().await;
         load::expect_all(&client, "load", &acknowledged).await;
         assert_eq!(
-            cluster.members[0].output().matches("starting an etcd server").count(),
+            mark(&cluster.members[0]).await.matches("starting an etcd server").count(),
             1,
             "the member did not restart"
         );
 
         // Writes acknowledged before, during and after the full disk are durable.
-        cluster.members[0].kill();
+        cluster.members[0].crash();
         cluster.members[0].start();
         cluster.leader().await;
         load::expect_all(&client, "load", &acknowledged).await;
@@ -194,7 +194,7 @@ mod privileged {
             load.wait_for_writes(50).await;
             disk.fill();
             until_refused(&client).await;
-            cluster.members[0].kill();
+            cluster.members[0].crash();
             let acknowledged = load.stop().await;
             disk.free();
             cluster.members[0].start();
@@ -207,7 +207,7 @@ mod privileged {
     /// The other members continue without the full one, which catches up under load once it has space.
     #[tokio::test]
     async fn one_full_disk_of_three_does_not_block_the_cluster() {
-        let (cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
+        let (mut cluster, disk) = start("full-one", 3, SIXTEEN_MIB).await;
         cluster.make_leader(1).await;
         let load = Load::start(&cluster, "load", 4, &[1, 2]);
         load.wait_for_writes(50).await;
@@ -231,9 +231,9 @@ mod privileged {
         load::expect_all(&cluster.members[0].client(), "later", &load.so_far()).await;
         load.stop().await;
         cluster.wait_until_consistent().await;
-        let snapshots = cluster.members[0].output().matches("applied snapshot").count();
-        assert!(snapshots <= 1, "{snapshots} snapshots were installed");
         load::expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
+        let snapshots = cluster.members[0].terminate().await.log.matches("applied snapshot").count();
+        assert!(snapshots <= 1, "{snapshots} snapshots were installed");
     }
 
     /// The error names the directory once and gives advice.
@@ -245,8 +245,9 @@ mod privileged {
         let member = &mut cluster.members[0];
         disk.attach_to(member);
         member.start();
-        assert_eq!(member.ended().await.code(), Some(1));
-        let output = member.output();
+        let stopped = member.ended().await;
+        assert_eq!(stopped.status.code(), Some(1));
+        let output = stopped.log;
         let last = output.lines().next_back().expect("a reason");
         let directory = member.data.display().to_string();
         assert!(
@@ -267,10 +268,11 @@ mod privileged {
         for _ in 0..2 {
             member.start();
             until_accepted(&member.client()).await;
-            member.kill();
+            let log = mark(member).await;
+            assert!(!log.contains("may be lost"), "{log}");
+            member.crash();
             disk.fill_except(80 << 20);
         }
-        assert!(!member.output().contains("may be lost"), "{}", member.output());
     }
 
     /// The disk has free space but no free inodes. Both logs try to create a segment after 64 MB.
@@ -302,13 +304,12 @@ mod privileged {
             more.then_some(())
         })
         .await;
-        cluster.members[0].logged("starting an etcd server").await;
         assert_eq!(
-            cluster.members[0].output().matches("starting an etcd server").count(),
+            mark(&cluster.members[0]).await.matches("starting an etcd server").count(),
             1,
             "the member did not restart"
         );
-        cluster.members[0].kill();
+        cluster.members[0].crash();
         cluster.members[0].start();
         cluster.leader().await;
         let all =

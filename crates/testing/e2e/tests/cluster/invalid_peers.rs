@@ -108,10 +108,6 @@ async fn invalid_proposals_never_enter_the_log() {
     }
     let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
     assert_eq!(cluster.client().range(forged_key).await.expect("a range").kvs, [], "proposed by a non-member");
-    for member in &cluster.members {
-        member.logged("starting an etcd server").await;
-        assert_eq!(member.output().matches("starting an etcd server").count(), 1, "the member did not restart");
-    }
     // As a control, the same put is applied if a member forwards it, even next to an invalid entry.
     let (member, header) = (&cluster.members[0], &headers[0]);
     let entry = |data: Vec<u8>| Entry { data: data.into(), ..Entry::default() };
@@ -129,6 +125,13 @@ async fn invalid_proposals_never_enter_the_log() {
     })
     .await;
     cluster.wait_until_consistent().await;
+    expect_no_restart(cluster).await;
+}
+
+async fn expect_no_restart(mut cluster: Cluster) {
+    for member in cluster.terminate_all().await {
+        assert_eq!(member.log.matches("starting an etcd server").count(), 1, "the member did not restart");
+    }
 }
 
 #[tokio::test]
@@ -169,6 +172,6 @@ async fn invalid_raft_messages_crash_no_member() {
     for member in &cluster.members {
         let record = member.logged("refused a Raft message").await;
         assert!(record.contains("\"remote-peer-id\":\"57a2\"") && record.contains("leads in that term"), "{record}");
-        assert_eq!(member.output().matches("starting an etcd server").count(), 1, "the member did not restart");
     }
+    expect_no_restart(cluster).await;
 }

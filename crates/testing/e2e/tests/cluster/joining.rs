@@ -51,8 +51,9 @@ async fn a_cluster_of_etcd_3_4_is_not_joined() {
 
         let member = &mut cluster.members[1];
         member.start();
-        assert_eq!(member.ended().await.code(), Some(1));
-        let last = member.log_tail(1);
+        let stopped = member.ended().await;
+        assert_eq!(stopped.status.code(), Some(1));
+        let last = stopped.tail(1);
         assert!(last.contains(reason) && last.contains("upgrade all members to etcd 3.5 first"), "{last}");
         assert!(!member.data.exists(), "something was written");
         assert!(paths.try_iter().all(|path| path == "/version" || path == "/members"));
@@ -75,8 +76,9 @@ async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
 
     let member = &mut cluster.members[1];
     member.start();
-    assert_eq!(member.ended().await.code(), Some(1));
-    let output = member.output();
+    let stopped = member.ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    let output = stopped.log;
     let last = output.lines().next_back().expect("a reason");
     for fragment in ["membership: too many learner members in cluster", "it has 2", "--max-learners is 1"] {
         assert!(last.contains(fragment), "{fragment:?} is not in {last}");
@@ -84,7 +86,7 @@ async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
     assert!(!member.data.exists(), "something was written");
     member.flags(&["--max-learners", "2"]);
     member.start();
-    testkit::until("it joins", async || member.output().contains("starting an etcd server").then_some(())).await;
+    member.logged("starting an etcd server").await;
     mock.abort();
 }
 
@@ -103,7 +105,7 @@ async fn a_peer_with_an_outdated_member_list_does_not_prevent_joining() {
 
     let member = &mut cluster.members[2];
     member.start();
-    testkit::until("it joins", async || member.output().contains(r#""local-member-id":"3""#).then_some(())).await;
+    member.logged(r#""local-member-id":"3""#).await;
 }
 
 #[tokio::test]
@@ -121,5 +123,5 @@ async fn a_peer_that_still_lists_the_replaced_member_does_not_prevent_joining() 
 
     let member = &mut cluster.members[2];
     member.start();
-    testkit::until("it joins", async || member.output().contains(r#""local-member-id":"4""#).then_some(())).await;
+    member.logged(r#""local-member-id":"4""#).await;
 }

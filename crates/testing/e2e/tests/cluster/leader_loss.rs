@@ -22,7 +22,7 @@ async fn kill_leaders() -> Vec<Duration> {
         load.wait_for_writes(50).await;
         let lost = cluster.leader().await;
         let lost_id = cluster.id(lost).await;
-        cluster.members[lost].kill();
+        cluster.members[lost].crash();
         let killed = Instant::now();
         testkit::until("a survivor reports a new leader", async || {
             for other in cluster.others(lost) {
@@ -61,13 +61,11 @@ async fn kill_before_long_timeout(title: &str, flags: &[&str]) -> (Cluster, u64)
     cluster.make_leader(0).await;
     let leader = cluster.id(0).await;
     let name = format!("{leader:x}");
-    let is_linked = |line: &&str| line.contains("established TCP streaming connection") && line.contains(&name);
-    let has_streams = |member: &testkit::Member| {
-        member.output().lines().filter(is_linked).any(|line| line.contains("stream-reader-type"))
-    };
-    testkit::until("the followers have streams", async || cluster.members[1..].iter().all(has_streams).then_some(()))
-        .await;
-    cluster.members[0].kill();
+    let texts = ["established TCP streaming connection", &name, "stream-reader-type"];
+    for member in &cluster.members[1..] {
+        member.log.line_where("a stream from the leader", |line| texts.iter().all(|text| line.contains(text))).await;
+    }
+    cluster.members[0].crash();
     (cluster, leader)
 }
 

@@ -112,7 +112,7 @@ async fn expire_at_the_next_leader(ttl: i64) -> Duration {
     grant(&client, 5, ttl).await;
     put(&client, "leased/key", 5).await;
     let granted = Instant::now();
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     let renewed = client.lease_keep_alive_once(5).await.expect("the next leader renews it");
     assert_eq!(renewed.ttl, ttl);
     // The first renewal included an election. The TTL is measured from before a second one.

@@ -140,7 +140,7 @@ async fn queue_positions_survive_the_loss_of_a_member() {
     let fourth = lock(&cluster.members[other], "loss", 4);
     appears(&client, "loss/4").await;
 
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     assert!(third.await.expect("no panic").is_err(), "its member was killed");
     cluster.leader().await;
     unlock(&cluster.members[other], &first).await;
@@ -387,7 +387,7 @@ async fn observers_see_every_leader_once() {
     for (number, waiting) in waiting.into_iter().enumerate() {
         let own = elected(waiting).await;
         if number as i64 == LEADERS / 2 {
-            cluster.members[leader].kill();
+            cluster.members[leader].crash();
             cluster.leader().await;
         }
         let channel = grpc::channel(&cluster.members[others[number % 2]]);

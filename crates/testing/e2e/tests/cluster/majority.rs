@@ -41,7 +41,7 @@ async fn lose_the_majority(title: &str, leads: bool) -> Took {
     cluster.members[survivor].client().put(put("before")).await.expect("all members are up");
 
     let lost = cluster.others(survivor);
-    lost.iter().for_each(|&number| cluster.members[number].kill());
+    lost.iter().for_each(|&number| cluster.members[number].crash());
     let channel = grpc::channel(&cluster.members[survivor]);
     let begun = Instant::now();
     let write = async {

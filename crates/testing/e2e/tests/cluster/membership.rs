@@ -77,18 +77,17 @@ async fn a_cluster_grows_to_five_and_shrinks_to_one_under_load() {
     // Remove the oldest members, including the first leader.
     for (number, &id) in ids[..4].iter().enumerate() {
         testkit::until("a member is removed", async || remove(&cluster, 4, id).await.ok()).await;
-        assert_eq!(cluster.members[number].ended().await.code(), Some(0));
-        assert!(cluster.members[number].output().contains("permanently removed from the cluster"));
+        let stopped = cluster.members[number].ended().await;
+        assert_eq!(stopped.status.code(), Some(0));
+        assert!(stopped.log.contains("permanently removed from the cluster"));
         load.wait_for_writes(50).await;
     }
     let acknowledged = load.stop().await;
     load::expect_all(&cluster.members[4].client(), "load", &acknowledged).await;
 
     // A removed member cannot rejoin.
-    let offset = cluster.members[1].output().len();
     cluster.members[1].start();
-    cluster.members[1].ended().await;
-    assert!(cluster.members[1].output()[offset..].contains("removed from the cluster"));
+    assert!(cluster.members[1].ended().await.last_run.contains("removed from the cluster"));
     let last = remove(&cluster, 4, ids[4]).await.expect_err("one member must stay");
     let message = "etcdserver: re-configuration failed due to not enough started members";
     assert_eq!((last.code(), last.message()), (Code::Unknown, message));
@@ -155,7 +154,7 @@ async fn a_member_moves_to_another_address() {
     cluster.start_first(3).await;
     cluster.make_leader(0).await;
     let (id, new) = (cluster.id(2).await, cluster.members[3].peer_url());
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     let request = MemberUpdateRequest { id, peer_urls: vec![new.clone()] };
     let channel = grpc::channel(&cluster.members[0]);
     let updated: MemberUpdateResponse = grpc::unary(&channel, path::MEMBER_UPDATE, request).await.expect("an update");
@@ -191,7 +190,7 @@ async fn the_last_member_forms_a_new_cluster_and_grows() {
     load.wait_for_writes(200).await;
     let acknowledged = load.stop().await;
     cluster.wait_until_consistent().await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
 
     cluster.members[0].flags(&["--force-new-cluster"]);
     cluster.members[0].start();
@@ -200,7 +199,7 @@ async fn the_last_member_forms_a_new_cluster_and_grows() {
     assert_eq!(members(&client).await.expect("a list").len(), 1);
     load::expect_all(&client, "load", &acknowledged).await;
 
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     cluster.members[0].arguments.pop();
     cluster.members[0].start();
     cluster.leader().await;

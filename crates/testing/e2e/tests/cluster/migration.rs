@@ -47,7 +47,7 @@ async fn save_backup_of_3_6(file: &Path) {
     await_version(&cluster, "3.7.0").await;
     etcdctl(&cluster.members[0], "downgrade enable 3.6", 0, &[]).await;
     // A new leader checks the version at once.
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     await_version(&cluster, "3.6.0").await;
@@ -68,19 +68,19 @@ async fn a_version_of_3_6_is_held_until_the_migration_is_finished() {
     etcdctl(&cluster.members[cluster.leader().await], "downgrade cancel", 0, &[]).await;
     for number in [0, 1] {
         cluster.make_leader(number).await;
-        until("the leader logs it", async || cluster.members[number].output().contains(HELD).then_some(())).await;
+        cluster.members[number].logged(HELD).await;
     }
     let fragments = ["leader, Quorate, 3.7", "Cluster version: 3.6", "one member: yes", "`etcdctl migration finish "];
     etcdctl(&cluster.members[0], "migration status", 0, &fragments).await;
 
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     etcdctl(&cluster.members[0], "migration finish", 1, &["(m3) is unreachable"]).await;
     let fragments = ["m3 is unreachable", "one member: no"];
     etcdctl(&cluster.members[0], "migration status --command-timeout 1s -w table", 1, &fragments).await;
     cluster.start_all();
     cluster.leader().await;
     assert_eq!(cluster_version(&cluster.members[2]).await, "3.6.0");
-    assert_eq!(cluster.members[1].output().matches(HELD).count(), 1);
+    assert_eq!(crate::records::mark(&cluster.members[1]).await.matches(HELD).count(), 1);
 
     let client = cluster.members[0].client();
     until("it is raised", async || client.downgrade_enable("finish-migration").await.ok()).await;
@@ -101,7 +101,7 @@ async fn a_cancelled_downgrade_is_undone_when_a_member_returns() {
     await_version(&cluster, "3.6.0").await;
     etcdctl(&cluster.members[0], "migration finish", 1, &["a downgrade is in progress"]).await;
 
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     etcdctl(&cluster.members[1], "downgrade cancel", 0, &[]).await;
     assert_eq!(cluster_version(&cluster.members[1]).await, "3.6.0");
     cluster.start_all();
@@ -147,11 +147,11 @@ async fn member_lists_that_differ_are_reported() {
 
     let lacks = format!("it lacks member {id:x}");
     for (member, difference) in cluster.members.iter().zip([&lacks, &format!("it has the additional member {id:x}")]) {
-        until("it is logged", async || member.output().contains(difference).then_some(())).await;
+        member.logged(difference).await;
     }
     let problem = format!("the member list of m2 differs from that of m1: {lacks}");
     etcdctl(&cluster.members[0], "migration status", 1, &[&problem]).await;
-    assert!(cluster.members.iter().all(|member| member.output().matches(DIFFERS).count() == 1));
+    assert!(cluster.terminate_all().await.iter().all(|member| member.log.matches(DIFFERS).count() == 1));
 }
 
 #[tokio::test]

@@ -33,10 +33,9 @@ async fn a_majority_serves_as_soon_as_it_reports_that() {
     let mut cluster = Cluster::plan("ready-majority", 3, &crate::SHORT);
     cluster.members[..2].iter_mut().for_each(testkit::Member::start);
     let member = &cluster.members[0];
-    testkit::until("it is ready", async || member.output().contains("ready to serve client requests").then_some(()))
-        .await;
+    member.logged("ready to serve client requests").await;
     // Without the other member, nothing that the member might still wait for can happen.
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     let member = &cluster.members[0];
     let get = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
     grpc::unary::<_, RangeResponse>(&grpc::channel(member), path::RANGE, get).await.expect("it is served");

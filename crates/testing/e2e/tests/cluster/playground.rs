@@ -121,7 +121,8 @@ async fn the_playground_starts_stops_and_keeps_its_data() {
     for round in 0..2 {
         let mut playground = Playground::start(&directory, &ports, &[]);
         playground.wait_for_banner().await;
-        assert_eq!(testkit::log::read(&log).starts_with("half a line\n{"), round == 1);
+        let beginning = testkit::Log::new(&log).through("a record", |line| line.contains('{')).await;
+        assert_eq!(beginning.starts_with("half a line\n{"), round == 1);
         for number in 0..3 {
             let endpoint = format!("127.0.0.1:{}", ports.port(0) + 10 * number);
             playground.wait_for("out", &endpoint).await;
@@ -286,8 +287,7 @@ async fn sigusr1_restarts_killed_members() {
     let mut shell = testkit::command::new("sh");
     shell.args(["-c", &format!("exec {first}")]);
     let _by_hand = Process::spawn_logged(&mut shell, &directory.join("by-hand")).expect("a shell");
-    let output = || std::fs::read_to_string(directory.join("by-hand")).unwrap_or_default();
-    testkit::until("it starts", async || output().contains("starting an etcd server").then_some(())).await;
+    testkit::Log::new(directory.join("by-hand")).line("starting an etcd server").await;
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Compactions and defragmentations are answered and logged when they have finished.
 
-use crate::records::records;
+use crate::records::{first_records, mark, records};
 use proto::etcdserverpb::{CompactionRequest, DefragmentRequest, DefragmentResponse, DeleteRangeRequest, PutRequest};
 use proto::methods::path;
 use quorate_client::Client;
@@ -27,7 +27,7 @@ async fn defragment(member: &Member) {
 }
 
 async fn first_record(member: &Member, message: &str) -> Value {
-    testkit::until(message, async || records(member, message).into_iter().next()).await
+    first_records(member, message, 1).await.remove(0)
 }
 
 #[tokio::test]
@@ -71,7 +71,7 @@ async fn both_finish_under_load_and_keep_the_data() {
         answer.hash
     };
     let before = hash(&cluster).await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     assert_eq!(hash(&cluster).await, before);
@@ -95,9 +95,8 @@ async fn only_an_interrupted_compaction_is_logged_after_a_restart() {
         cluster.leader().await;
         // It waits for all earlier work.
         defragment(&cluster.members[0]).await;
-        let is_logged = async || (records(&cluster.members[0], FINISHED).len() >= lines).then_some(());
-        testkit::until("the compaction is logged", is_logged).await;
-        assert_eq!(records(&cluster.members[0], FINISHED).len(), lines);
+        first_records(&cluster.members[0], FINISHED, lines).await;
+        assert_eq!(records(&mark(&cluster.members[0]).await, FINISHED).len(), lines);
     }
     assert!(!cluster.members[0].data.join("member/compacting").exists());
 }

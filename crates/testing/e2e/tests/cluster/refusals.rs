@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS, Member, Ports, Scratch, command, grpc};
+use testkit::{Cluster, ELECTIONS, Member, Ports, Scratch, Stopped, command, grpc};
 
 /// Runs the server with these flags until it exits with an error. Returns the lines that are not log records.
 fn refused(arguments: &[String]) -> Vec<String> {
@@ -129,7 +129,7 @@ fn without_root(work: impl FnOnce() + Send) {
 async fn a_directory_in_which_the_next_segment_cannot_be_created() {
     let mut cluster = Cluster::start("refused-later", 1, &[]).await;
     let member = &mut cluster.members[0];
-    member.kill();
+    member.kill_when_durable().await;
     let allow = |path: &Path, mode| std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
     let expect = |expected: &[&str]| {
         let stderr = refused(&member.arguments);
@@ -292,7 +292,7 @@ async fn an_empty_directory_in_a_running_cluster() {
     {
         let id = cluster.id(number).await;
         let member = &mut cluster.members[number];
-        member.kill();
+        member.kill_when_durable().await;
         let aside = member.data.with_extension("aside");
         std::fs::rename(&member.data, &aside).unwrap();
         member.flags(&["--initial-cluster-state", state]);
@@ -317,8 +317,8 @@ async fn an_empty_directory_in_a_running_cluster() {
 async fn the_directory_of_another_member() {
     let mut cluster = Cluster::start("refused-exchanged", 3, &ELECTIONS).await;
     let ids = [cluster.id(0).await, cluster.id(1).await];
-    cluster.members[1].kill();
-    cluster.members[0].kill();
+    cluster.members[1].crash();
+    cluster.members[0].crash();
     let first = &cluster.members[0];
     let other = cluster.members[1].data.display().to_string();
     let mut exchanged = first.arguments.clone();
@@ -352,33 +352,27 @@ async fn an_empty_directory_when_all_start_at_once() {
     let data = cluster.members[lost].data.clone();
     let mark = data.join("member/first-start");
     assert!(!mark.exists(), "the first start is complete");
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     let aside = data.with_extension("aside");
     std::fs::rename(&data, &aside).unwrap();
-    let refusals = |member: &Member| member.output().lines().filter(|line| line.starts_with("etcd: ")).count();
     cluster.members[lost].flags(&SHORT);
     // With no other member to ask, it bootstraps. The same holds for its next start.
     for refused in 1..=2 {
-        let offset = cluster.members[lost].output().len();
+        let log = cluster.members[lost].log.rest();
         cluster.members[lost].start();
-        let member = &cluster.members[lost];
-        testkit::until("it waits for others", async || {
-            member.output()[offset..].contains("no leader: too few").then_some(())
-        })
-        .await;
+        log.line("no leader: too few").await;
         cluster.start_all();
-        let status = cluster.members[lost].ended().await;
-        assert_eq!(status.code(), Some(1), "{}", cluster.members[lost].output());
-        let stderr = cluster.members[lost].output();
-        assert_eq!(refusals(&cluster.members[lost]), refused, "{stderr}");
+        let Stopped { status, log: stderr, .. } = cluster.members[lost].ended().await;
+        assert_eq!(status.code(), Some(1), "{stderr}");
+        assert_eq!(stderr.lines().filter(|line| line.starts_with("etcd: ")).count(), refused, "{stderr}");
         let line = stderr.lines().rfind(|line| line.starts_with("etcd: ")).expect("a line");
         assert!(line.contains("has already been bootstrapped") && line.contains("not mounted"), "{line}");
         assert!(mark.exists(), "the marker stays, whatever the log contains");
         cluster.leader().await;
         let (first, second) = (cluster.others(lost)[0], cluster.others(lost)[1]);
         load::expect_all(&cluster.client_of(&[first, second]), "load", &acknowledged).await;
-        cluster.members[first].kill();
-        cluster.members[second].kill();
+        cluster.members[first].crash();
+        cluster.members[second].crash();
     }
     std::fs::remove_dir_all(&data).unwrap();
     std::fs::rename(&aside, &data).unwrap();
@@ -404,7 +398,7 @@ mod with_etcd {
         let lost = cluster.id(2).await;
         // The others must know that the member has run.
         cluster.wait_for_membership().await;
-        cluster.members[2].kill();
+        cluster.members[2].crash();
         std::fs::remove_dir_all(&cluster.members[2].data).unwrap();
         cluster.members[2].flags(&["--initial-cluster-state", "existing"]);
         let stderr = refused(&cluster.members[2].arguments);

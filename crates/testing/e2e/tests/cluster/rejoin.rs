@@ -16,7 +16,7 @@ const EXISTING: &str = "--initial-cluster-state=existing";
 pub async fn wipe(cluster: &mut Cluster, number: usize) -> u64 {
     let id = cluster.id(number).await;
     cluster.wait_for_membership().await;
-    cluster.members[number].kill();
+    cluster.members[number].crash();
     damage::wipe(&cluster.members[number].data);
     id
 }
@@ -36,9 +36,9 @@ async fn ids(member: &Member) -> Vec<u64> {
 }
 
 async fn start_until(member: &mut Member, text: &str) {
-    let offset = member.output().len();
+    let log = member.log.rest();
     member.start();
-    until(text, async || member.output()[offset..].contains(text).then_some(())).await;
+    log.line(text).await;
 }
 
 /// The member exits with this text, and leaves its volume empty.
@@ -48,8 +48,9 @@ async fn expect_refusal(member: &mut Member, text: &str) {
 
 async fn expect_exit(member: &mut Member, code: i32, text: &str) {
     member.start();
-    assert_eq!(member.ended().await.code(), Some(code));
-    assert!(member.log_tail(1).contains(text), "{}", member.log_tail(5));
+    let stopped = member.ended().await;
+    assert_eq!(stopped.status.code(), Some(code));
+    assert!(stopped.tail(1).contains(text), "{}", stopped.tail(5));
     assert!(!member.data.join("member").exists());
 }
 
@@ -88,15 +89,14 @@ async fn a_client_of_another_member_notices_nothing() {
     let old = wipe(&mut cluster, 2).await;
     cluster.start_all();
     let mut revision = 1;
-    until("the successor is promoted", async || {
+    let write = async || {
         revision += 1;
         let header = client.put(put()).await.expect("no write fails").header.expect("a header");
         assert_eq!((header.revision, header.raft_term), (revision, term));
         let event = until("an event", async || watch.recv().await.expect("the watch continues")?.events.pop()).await;
         assert_eq!(event.kv.expect("a key").mod_revision, revision);
-        cluster.members[0].output().contains("promoted the successor").then_some(())
-    })
-    .await;
+    };
+    cluster.members[0].log.repeat_until("the promotion", |line| line.contains("promoted the successor"), write).await;
     expect_voter(&cluster, 2, old).await;
 }
 
@@ -134,7 +134,7 @@ async fn guards_leave_the_members_unchanged() {
     cluster.make_leader(1).await;
     let second = wipe(&mut cluster, 2).await;
     start_until(&mut cluster.members[2], "less than --auto-rejoin-interval ago").await;
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     cluster.members[2].flags(&["--initial-cluster-token=another"]);
     start_until(&mut cluster.members[2], "cluster ID mismatch").await;
     assert!(ids(&cluster.members[1]).await.contains(&second));
@@ -162,8 +162,9 @@ async fn a_copy_of_the_configuration_does_not_replace_a_member_that_restarts() {
     assert_eq!(answer.json()["Err"]["Refused"]["is_final"], true);
 
     start_until(&mut cluster.members[2], "ready to serve").await;
-    assert_eq!(copy.ended().await.code(), Some(1));
-    assert!(copy.log_tail(1).contains("a member is still running at"), "{}", copy.log_tail(5));
+    let stopped = copy.ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    assert!(stopped.tail(1).contains("a member is still running at"), "{}", stopped.tail(5));
     assert_eq!((cluster.id(2).await, ids(&cluster.members[0]).await), (old, before));
 }
 
@@ -199,14 +200,14 @@ async fn an_interrupted_rejoin_continues_although_the_flags_name_no_peer() {
     // The port conflict ends the start after the files are set aside.
     let conflict = std::net::TcpListener::bind(("127.0.0.1", member.client_port)).expect("the port is free");
     start_until(member, "joining the cluster under a new id").await;
-    assert_eq!(member.ended().await.code(), Some(1));
+    assert_eq!(member.ended().await.status.code(), Some(1));
     drop(conflict);
     let path = |name: &str| member.data.join("member").join(name);
     let (record, hidden, store) = (path("rejoining"), path("hidden"), [path("damaged/store"), path("store")]);
     let marker = path("setting-aside");
     std::fs::rename(&record, &hidden).expect("the peers are recorded");
     start_until(member, "has only files that were set aside (member/damaged)").await;
-    assert_eq!(member.ended().await.code(), Some(1));
+    assert_eq!(member.ended().await.status.code(), Some(1));
     std::fs::rename(hidden, &record).expect("it is put back");
 
     // The state after a kill in the middle of the move.
@@ -233,7 +234,7 @@ async fn a_wiped_learner_returns_as_a_learner_and_reports_it() {
     cluster.members[1].flags(&["--initial-cluster", &all, EXISTING]);
     start_until(&mut cluster.members[1], "ready to serve").await;
     let old = cluster.id(1).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     damage::wipe(&cluster.members[1].data);
     cluster.wait_for_membership().await;
     start_until(&mut cluster.members[1], "ready to serve").await;
@@ -316,7 +317,7 @@ mod timed {
         let mut cluster = Cluster::start("rejoin-late", 3, &[&REJOIN[..], &ELECTIONS].concat()).await;
         let (data, image) = (cluster.members[2].data.clone(), cluster.directory.join("image"));
         let first = cluster.id(2).await;
-        cluster.members[2].kill();
+        cluster.members[2].kill_when_durable().await;
         damage::copy(&data, &image);
         damage::wipe(&data);
         for member in &mut cluster.members[..2] {
@@ -344,18 +345,17 @@ mod timed {
             let mut cluster = Cluster::start("rejoin-minority", count, &[&REJOIN[..], &SHORT].concat()).await;
             cluster.wait_for_membership().await;
             let before = ids(&cluster.members[0]).await;
-            cluster.members[1..].iter_mut().for_each(Member::kill);
+            cluster.members[1..].iter_mut().for_each(Member::crash);
             for member in &mut cluster.members[1..] {
                 damage::wipe(&member.data);
                 start_until(member, "the other members have no quorum").await;
             }
             assert_eq!(ids(&cluster.members[0]).await, before);
-            cluster.members[0].kill();
+            cluster.members[0].crash();
             for member in &mut cluster.members[1..] {
-                until("it keeps waiting", async || member.output().contains("no other member responds").then_some(()))
-                    .await;
+                member.logged("no other member responds").await;
                 member.signal(Signal::TERM);
-                assert_eq!(member.ended().await.signal(), Some(Signal::TERM.as_raw()));
+                assert_eq!(member.ended().await.status.signal(), Some(Signal::TERM.as_raw()));
                 assert!(!member.data.join("member").exists());
             }
         }
@@ -401,10 +401,10 @@ mod timed {
             for victims in [&[0][..], &[2], &[0, 1, 2]] {
                 cluster.make_leader(0).await;
                 let old = wipe(&mut cluster, 2).await;
-                let offset = cluster.members[logger].output().len();
+                let log = cluster.members[logger].log.rest();
                 cluster.start_all();
-                until(text, async || cluster.members[logger].output()[offset..].contains(text).then_some(())).await;
-                victims.iter().for_each(|&victim| cluster.members[victim].kill());
+                log.line(text).await;
+                victims.iter().for_each(|&victim| cluster.members[victim].crash());
                 cluster.start_all();
                 expect_voter(&cluster, 2, old).await;
             }

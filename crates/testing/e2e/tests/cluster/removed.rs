@@ -1,7 +1,7 @@
 //! A member that has learned of its removal serves no client without a quorum. No other member is kept from starting.
 
 use crate::SHORT;
-use crate::records::{NO_QUORUM, records};
+use crate::records::NO_QUORUM;
 use proto::etcdserverpb::PutRequest;
 use std::time::Duration;
 use testkit::{Cluster, Member, until};
@@ -9,13 +9,13 @@ use testkit::{Cluster, Member, until};
 /// Starts the member while its peers are down, and returns whether it answers after twice the usual wait.
 async fn answers_alone(member: &mut Member) -> bool {
     member.flags(&SHORT);
+    let log = member.log.rest();
     member.start();
     let client = member.client().with_timeout(Some(Duration::from_secs(1) + 6 * crate::SHORT_ELECTION));
-    let reports = records(member, NO_QUORUM).len();
-    until("it reports the missing quorum, or exits", async || {
-        (member.exit_status().is_some() || records(member, NO_QUORUM).len() > reports).then_some(())
-    })
-    .await;
+    tokio::select! {
+        _ = log.line(NO_QUORUM) => {}
+        _ = until("it reports the missing quorum, or exits", async || member.exit_status()) => {}
+    }
     client.status().await.is_ok()
 }
 
@@ -33,12 +33,12 @@ async fn a_removed_member_that_restarts_alone_refuses_clients() {
         let id = cluster.id(2).await;
         put_at(&cluster.members[2]).await;
         if is_down {
-            cluster.members[2].kill();
+            cluster.members[2].crash();
         }
         cluster.members[0].client().member_remove(id).await.unwrap();
         cluster.start_all();
-        assert_eq!(cluster.members[2].ended().await.code(), Some(0));
-        cluster.kill_all();
+        assert_eq!(cluster.members[2].ended().await.status.code(), Some(0));
+        cluster.crash_all();
         assert!(!answers_alone(&mut cluster.members[2]).await);
     }
 }
@@ -46,8 +46,7 @@ async fn a_removed_member_that_restarts_alone_refuses_clients() {
 #[tokio::test]
 async fn a_quorum_ends_the_effect_of_a_false_report() {
     let mut cluster = Cluster::start("removed-falsely", 3, &SHORT).await;
-    cluster.wait_for_membership().await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     cluster.members[2].flags(&["--force-new-cluster"]);
     cluster.members[2].start();
     cluster.leader().await;
@@ -55,7 +54,7 @@ async fn a_quorum_ends_the_effect_of_a_false_report() {
         member.start();
         member.ended().await;
     }
-    cluster.kill_all();
+    cluster.crash_all();
 
     let marker = cluster.members[0].data.join("member/removed");
     assert!(marker.exists());
@@ -63,7 +62,7 @@ async fn a_quorum_ends_the_effect_of_a_false_report() {
     cluster.leader().await;
     until("the marker is deleted", async || (!marker.exists()).then_some(())).await;
     put_at(&cluster.members[0]).await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     cluster.members[0].start();
     until("it answers alone", async || cluster.members[0].status().await).await;
 }

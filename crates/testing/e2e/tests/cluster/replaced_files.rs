@@ -16,14 +16,15 @@ async fn running(has_wal_dir: bool) -> Cluster {
 }
 
 async fn exits(cluster: &mut Cluster, cause: &str) {
-    assert_eq!(cluster.members[0].ended().await.code(), Some(2));
-    let output = cluster.members[0].output();
+    let stopped = cluster.members[0].ended().await;
+    assert_eq!(stopped.status.code(), Some(2));
+    let output = stopped.log;
     let line = output.lines().rfind(|line| line.starts_with("etcd: ")).expect("a reason");
     assert!(line.contains(cause) && line.contains("aside"), "{cause}: {line}");
 }
 
 async fn logs(cluster: &Cluster, text: &str) {
-    testkit::until(text, async || cluster.members[0].output().contains(text).then_some(())).await;
+    cluster.members[0].logged(text).await;
 }
 
 #[tokio::test]
@@ -37,7 +38,7 @@ async fn a_directory_that_is_restored_under_a_running_member_starts() {
     exits(&mut cluster, "m1 was replaced by another directory").await;
     start_and_expect(&mut cluster, &["first"]).await;
 
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     run_in(&cluster, "mv m1 restored; mv old m1");
     start_and_expect(&mut cluster, &["first", "second"]).await;
 }
@@ -50,7 +51,7 @@ async fn a_move_can_be_undone_and_a_backup_of_hard_links_is_harmless() {
     put(&cluster.client(), "second").await;
     run_in(&cluster, "ln -s away wal");
     logs(&cluster, "is at its original path again").await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     start_and_expect(&mut cluster, &["first", "second"]).await;
 }
 

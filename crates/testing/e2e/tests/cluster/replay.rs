@@ -150,7 +150,7 @@ async fn a_pending_successor_is_listed_and_can_be_cancelled() {
     cluster.make_leader(0).await;
     // The spare learner keeps the successor from being added.
     let (spare, old, url) = (add_spare(&cluster, 8).await, cluster.id(2).await, cluster.members[2].peer_url());
-    cluster.members.pop().expect("the third member").kill();
+    cluster.members.pop().expect("the third member").crash();
     changes::forward(&cluster.members[0], spare, changes::removal(old, ID, &url)).await;
     for member in &cluster.members {
         until("the lost member is removed", async || removed(member).await.contains(&old).then_some(())).await;
@@ -160,7 +160,7 @@ async fn a_pending_successor_is_listed_and_can_be_cancelled() {
     assert!(!roles(&cluster.members[0]).await.contains(&(ID, true)), "a joining member would count it");
 
     etcdctl(&cluster.members[1], &remove, 0, &["removed from cluster"]).await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.make_leader(0).await;
     etcdctl(&cluster.members[0], &remove, 1, &["member not found"]).await;

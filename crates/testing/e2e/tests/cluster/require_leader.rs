@@ -33,8 +33,8 @@ async fn refuse_without_a_leader() -> Duration {
     let created = testkit::in_time("a response", watched.recv()).await;
     assert!(created.expect("the stream is open").expect("the stream is open").created);
 
-    cluster.members[1].kill();
-    cluster.members[2].kill();
+    cluster.members[1].crash();
+    cluster.members[2].crash();
     let gone = async || served().await.is_none().then_some(());
     testkit::until("the remaining member has no leader", gone).await;
     let begun = Instant::now();
@@ -118,7 +118,7 @@ async fn a_watch_is_accepted_while_a_killed_leader_is_replaced() {
     cluster.members[remaining].client().put(put("before")).await.expect("a put");
     // The election cannot end without this member.
     cluster.members[paused].signal(Signal::STOP);
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     let gone = async || (cluster.members[remaining].status().await?.leader == 0).then_some(());
     testkit::until("the member has no leader", gone).await;
     let mut watching = watch_requiring_leader(&channel).await;

@@ -80,7 +80,7 @@ async fn grow_and_shrink() -> Vec<String> {
             [0, 1, 2].map(|it| tokio::spawn(write(cluster.client(), format!("{title}/{it}"), stop.subscribe())));
         assert!(resize(&cluster, &[&one]).await.unwrap().contains("Done. Voters: 1, learners: 0."));
         for member in &mut cluster.members[1..] {
-            assert!(member.ended().await.success());
+            assert!(member.ended().await.status.success());
         }
         stop.send_replace(true);
         for writer in writers {
@@ -144,7 +144,7 @@ async fn start_early(name: &str, flag: &str) {
 async fn a_member_that_is_down_may_leave_but_not_stay() {
     let mut cluster = Cluster::start("resize-down", 3, &FLAGS).await;
     cluster.make_leader(0).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     let refusal = resize(&cluster, &[&list(&cluster, 2)]).await.unwrap_err();
     assert!(refusal.contains("(m2) is healthy") && !refusal.contains("Removed"), "{refusal}");
     resize(&cluster, &[&list(&cluster, 1)]).await.unwrap();
@@ -194,7 +194,7 @@ async fn a_learner_exits_when_a_growth_is_taken_back() {
     start(&mut cluster, 1..2);
     cluster.members[1].logged("ready to serve client requests").await;
     resize(&cluster, &[&list(&cluster, 1)]).await.unwrap();
-    assert!(cluster.members[1].ended().await.success());
+    assert!(cluster.members[1].ended().await.status.success());
 }
 
 #[tokio::test]
@@ -210,20 +210,20 @@ async fn a_learner_without_entries_finds_its_new_id_when_the_cluster_returns() {
     resize(&cluster, &[&list(&cluster, 3)]).await.unwrap();
 
     // Without a leader, the learner gets its id and no entry.
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     cluster.members[0].terminate().await;
     start_alone(&mut cluster.members[0]).await;
     start_alone(&mut cluster.members[2]).await;
     cluster.members[2].logged("joining the cluster under a new id").await;
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     cluster.members[1].start();
     for size in [2, 3] {
         let list = list(&cluster, size);
         until("the cluster is resized", async || resize(&cluster, &[&list]).await.ok()).await;
     }
 
-    cluster.members[0].kill();
-    cluster.members[1].kill();
+    cluster.members[0].crash();
+    cluster.members[1].crash();
     start_alone(&mut cluster.members[2]).await;
     start(&mut cluster, 0..2);
     await_size(&cluster, 3).await;
@@ -248,7 +248,7 @@ async fn a_cluster_that_has_not_begun_takes_a_longer_list() {
     cluster.members[1].logged("waiting for all initial members").await;
 
     cluster.members[0].start();
-    assert!(!cluster.members[1].ended().await.success());
+    assert!(!cluster.members[1].ended().await.status.success());
     cluster.members[1].logged("made its first start with a longer --initial-cluster").await;
 
     start(&mut cluster, 1..3);
@@ -260,7 +260,7 @@ async fn a_first_start_keeps_its_list_if_a_dropped_member_may_have_data() {
     let mut cluster = Cluster::plan("resize-shorter", 3, &FLAGS);
     cluster.members[0].start();
     cluster.members[0].logged("waiting for all initial members").await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
 
     start(&mut cluster, 0..1);
     let warning = cluster.members[0].logged("a first start that was made with another --initial-cluster").await;

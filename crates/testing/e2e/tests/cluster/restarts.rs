@@ -24,7 +24,7 @@ async fn killed_all_at_once_a_hundred_times() {
     let mut seen = 0;
     for round in 1..=ROUNDS {
         load.wait_for_writes(WRITES).await;
-        cluster.kill_all();
+        cluster.crash_all();
         let promised = load.so_far();
         cluster.start_all();
         cluster.leader().await;

@@ -24,7 +24,7 @@ fn take_image(member: &Member) {
 }
 
 fn roll_back(member: &mut Member) {
-    member.kill();
+    member.crash();
     damage::copy(&image(member), &member.data);
     member.start();
 }
@@ -48,9 +48,10 @@ async fn with_images(mut cluster: Cluster) -> Cluster {
 }
 
 async fn expect_exit(member: &mut Member, code: i32) {
-    assert_eq!(member.ended().await.code(), Some(code));
+    let stopped = member.ended().await;
+    assert_eq!(stopped.status.code(), Some(code));
     // Other threads of a running member can still log after the reason.
-    let output = member.output();
+    let output = stopped.log;
     let reason = output.lines().rfind(|line| !line.starts_with('{')).expect("a plain line");
     assert!(reason.contains("lacks entries that it has acknowledged") && reason.contains(ADVICE), "{reason}");
 }
@@ -61,7 +62,7 @@ async fn it_stays_out_without_the_leader_and_can_continue_as_the_last_copy() {
     roll_back(&mut cluster.members[2]);
     expect_exit(&mut cluster.members[2], 2).await;
 
-    cluster.kill_all();
+    cluster.crash_all();
     let member = &mut cluster.members[2];
     member.start();
     expect_exit(member, 1).await;

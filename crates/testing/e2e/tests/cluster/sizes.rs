@@ -24,8 +24,7 @@ async fn an_even_number_of_members_logs_a_warning() {
 #[tokio::test]
 async fn an_odd_number_logs_no_warning() {
     let mut cluster = Cluster::start("odd", 1, &[]).await;
-    cluster.members[0].terminate().await;
-    assert!(!cluster.members[0].output().contains("even number of members"));
+    assert!(!cluster.members[0].terminate().await.log.contains("even number of members"));
 }
 
 #[tokio::test]
@@ -34,9 +33,9 @@ async fn five_members_survive_the_loss_of_two() {
     let load = Load::start(&cluster, "load", 4, &[0, 1, 2, 3, 4]);
     load.wait_for_writes(50).await;
     let leader = cluster.leader().await;
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     let next = cluster.others(leader)[0];
-    cluster.members[next].kill();
+    cluster.members[next].crash();
     load.wait_for_writes(50).await;
     cluster.start_all();
     cluster.leader().await;

@@ -52,8 +52,7 @@ async fn the_quota_blocks_writes_until_space_is_free() {
     let client = cluster.client();
     fill(&client).await;
     assert!(alarms(&client).await > 0);
-    let is_logged = || cluster.members.iter().any(|member| member.output().contains(RAISED));
-    testkit::until("the alarm is logged", async || is_logged().then_some(())).await;
+    cluster.any_logged(RAISED, |line| line.contains(RAISED)).await;
     empty(&client).await;
     testkit::until("the alarms are disarmed", async || (alarms(&client).await == 0).then_some(())).await;
     // Another member's usage may still include the compacted data.
@@ -71,7 +70,7 @@ async fn the_alarm_stays_until_space_is_freed() {
         for _ in 0..20 {
             assert_eq!(alarms(&client).await, 1);
         }
-        cluster.kill_all();
+        cluster.crash_all();
         cluster.start_all();
         cluster.leader().await;
     }
@@ -97,7 +96,7 @@ async fn the_alarm_stays_without_auto_disarm() {
 /// The alarm may be disarmed just after it has blocked a write. That does not mean that the quota is reached.
 #[tokio::test]
 async fn writers_do_not_raise_an_alarm_that_is_disarmed() {
-    let cluster = Cluster::start("disarmed-under-load", 1, &[]).await;
+    let mut cluster = Cluster::start("disarmed-under-load", 1, &[]).await;
     let load = Load::start(&cluster, "load", 64, &[0]);
     load.wait_for_writes(64).await;
     let (client, member_id) = (cluster.client(), cluster.id(0).await);
@@ -107,10 +106,10 @@ async fn writers_do_not_raise_an_alarm_that_is_disarmed() {
             client.alarm(change).await.expect("alarms are changed at any time");
         }
         load.wait_for_writes(64).await;
-        assert!(!cluster.members[0].output().contains(RAISED), "usage is far below the quota");
     }
     load.stop().await;
     assert_eq!(alarms(&client).await, 0);
+    assert!(!cluster.members[0].terminate().await.log.contains(RAISED), "usage is far below the quota");
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! A member with data trusts its data: a peer that has left the cluster or is out of date does not stop it.
 
-use crate::records::records;
+use crate::records::first_records;
 use proto::etcdserverpb::PutRequest;
 use testkit::{Cluster, ELECTIONS, Member, http1};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -15,8 +15,7 @@ async fn put(cluster: &Cluster, through: &[usize]) {
 async fn members_restart_while_a_peer_runs_as_another_cluster() {
     const MISMATCH: &str = "request sent was ignored by remote peer due to cluster ID mismatch";
     let mut cluster = Cluster::start("confused-wiped", 3, &ELECTIONS).await;
-    cluster.wait_for_membership().await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     let alone = &mut cluster.members[2];
     std::fs::remove_dir_all(&alone.data).unwrap();
     alone.flags(&["--initial-cluster", &alone.pair()]);
@@ -29,7 +28,7 @@ async fn members_restart_while_a_peer_runs_as_another_cluster() {
     }
     for number in [0, 1] {
         put(&cluster, &[number]).await;
-        let line = &records(&cluster.members[number], MISMATCH)[0];
+        let line = &first_records(&cluster.members[number], MISMATCH, 1).await[0];
         assert!(line["remote-peer-cluster-id"].is_string(), "{line}");
         assert_ne!(line["remote-peer-cluster-id"], line["local-member-cluster-id"]);
     }
@@ -52,7 +51,7 @@ async fn members_restart_while_the_wiped_first_member_runs_alone() {
     }
     put(&cluster, &[1]).await;
     cluster.wait_until_consistent().await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     std::fs::remove_dir_all(&cluster.members[0].data).unwrap();
     cluster.members[0].start();
     put(&cluster, &[0]).await;
@@ -87,7 +86,7 @@ async fn a_running_quorum_outlasts_a_peer_that_forces_a_new_cluster() {
     cluster.make_leader(0).await;
     cluster.wait_for_membership().await;
     let header = cluster.members[0].status().await.and_then(|status| status.header).expect("it is running");
-    cluster.members[2].kill();
+    cluster.members[2].kill_when_durable().await;
     cluster.members[2].flags(&["--force-new-cluster"]);
     cluster.members[2].start();
     for number in [0, 1] {
@@ -97,11 +96,10 @@ async fn a_running_quorum_outlasts_a_peer_that_forces_a_new_cluster() {
     assert_eq!(chain_status(&cluster.members[2], header.member_id, header.cluster_id).await, 410);
 
     // Members that return after the cluster was continued without them do not form a second one.
-    cluster.members[0].kill();
-    cluster.members[1].kill();
+    cluster.members[0].crash();
+    cluster.members[1].crash();
     cluster.members[0].start();
-    cluster.members[0].ended().await;
-    assert!(cluster.members[0].output().contains("--force-new-cluster by mistake"));
+    assert!(cluster.members[0].ended().await.log.contains("--force-new-cluster by mistake"));
 }
 
 /// Responds to every request at `port` with this status, these header lines and this body.
@@ -121,9 +119,8 @@ async fn respond(port: u16, status_and_headers: &str, body: &str) -> tokio::task
 #[tokio::test]
 async fn a_member_starts_despite_an_outdated_member_list_or_another_server() {
     let mut cluster = Cluster::start("confused-outdated", 3, &[]).await;
-    cluster.wait_for_membership().await;
     let header = cluster.members[0].status().await.and_then(|status| status.header).expect("it is running");
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     // One peer still lists a predecessor at this member's URL. At the URL of the other is a server that is no member.
     let list = format!(r#"[{{"id":5,"peerURLs":["{}"],"name":"old"}}]"#, cluster.members[0].peer_url());
     let status = format!("200 OK\r\nx-etcd-cluster-id: {:x}", header.cluster_id);
@@ -132,5 +129,5 @@ async fn a_member_starts_despite_an_outdated_member_list_or_another_server() {
     cluster.members[0].flags(&crate::SHORT);
     cluster.members[0].start();
     cluster.members[0].logged("http status 410").await;
-    assert!(!cluster.members[0].output().contains("permanently removed"));
+    assert!(!cluster.members[0].terminate().await.log.contains("permanently removed"));
 }

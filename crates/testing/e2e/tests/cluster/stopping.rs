@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, Instant};
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS};
+use testkit::{Cluster, ELECTIONS, Stopped};
 
 /// Stops three leaders in turn. Returns the longest time from a signal to the next leader.
 async fn stop_leaders() -> Duration {
@@ -26,15 +26,15 @@ async fn stop_leaders() -> Duration {
             asked.elapsed()
         };
         let exit = async {
-            let status = cluster.members[leader].ended().await;
+            let stopped = cluster.members[leader].ended().await;
             // Without a transfer, the followers would wait for an election timeout.
             assert!(is_succeeded(0).await || is_succeeded(1).await, "the leader has exited without a successor");
-            status
+            stopped
         };
-        let (took, status) = tokio::join!(succession, exit);
+        let (took, Stopped { status, log, .. }) = tokio::join!(succession, exit);
         slowest = slowest.max(took);
         assert_eq!(status.signal(), Some(15), "{status}");
-        assert!(!cluster.members[leader].output().contains("failed to transfer leadership"));
+        assert!(!log.contains("failed to transfer leadership"));
         cluster.members[leader].start();
         cluster.leader().await;
     }
@@ -58,7 +58,7 @@ async fn a_shutdown_of_all_members_loses_nothing() {
         member.signal(Signal::INT);
     }
     for member in &mut cluster.members {
-        assert_eq!(member.ended().await.signal(), Some(2));
+        assert_eq!(member.ended().await.status.signal(), Some(2));
     }
     let acknowledged = load.stop().await;
     cluster.start_all();
@@ -121,7 +121,7 @@ mod timed {
             let leader = cluster.leader().await;
             let chosen = cluster.others(leader)[round % 2];
             cluster.members[chosen].signal(Signal::TERM);
-            assert_eq!(cluster.members[chosen].ended().await.signal(), Some(15));
+            assert_eq!(cluster.members[chosen].ended().await.status.signal(), Some(15));
             cluster.members[chosen].start();
             cluster.leader().await;
         }

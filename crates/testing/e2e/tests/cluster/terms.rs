@@ -51,7 +51,7 @@ async fn lost_elections_change_no_term(program: PathBuf) {
         Cluster::plan_of("terms-alone", vec![program; 2], &[&ELECTIONS[..], &["--pre-vote=false"]].concat());
     cluster.start_all();
     let leader = cluster.leader().await;
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     let member = &cluster.members[1 - leader];
     let current_term =
         async || http1::get(member.client_port, "/debug/vars").await.json()["raft.status"]["term"].as_u64();

@@ -65,7 +65,7 @@ async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
     let (mut cluster, [leader, follower], waiting) = lose("timeout-links", 2, &SHORT).await;
     let begun = Instant::now();
     is_pending(&cluster, follower).await;
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     tokio::time::sleep_until(begun + 3 * SHORT_ELECTION).await;
     cluster.members[leader].start();
     assert_eq!(outcome(waiting).await, (Code::Ok, String::new()));
@@ -105,15 +105,15 @@ async fn a_transfer_to_a_paused_member_times_out() {
 /// Stops a member with a pending put. Returns the error of the put.
 async fn stop_with_a_pending_put() -> Status {
     let mut cluster = Cluster::start("timeout-stopped", 3, &ELECTIONS).await;
-    cluster.members[1].kill();
-    cluster.members[2].kill();
+    cluster.members[1].crash();
+    cluster.members[2].crash();
     let gone = async || (cluster.members[0].status().await?.leader == 0).then_some(());
     testkit::until("there is no leader", gone).await;
     let waiting = put(&grpc::channel(&cluster.members[0]));
     is_pending(&cluster, 0).await;
     cluster.members[0].signal(Signal::TERM);
     let status = waiting.await.expect("no panic").expect_err("there is no majority");
-    assert_eq!(cluster.members[0].ended().await.signal(), Some(15));
+    assert_eq!(cluster.members[0].ended().await.status.signal(), Some(15));
     status
 }
 

@@ -23,7 +23,8 @@ async fn wait_until_serving(member: &Member) {
 #[tokio::test]
 async fn a_member_and_its_proxies_serve_and_terminate() {
     let mut cluster = Cluster::plan("unread-log", 1, &[]);
-    let outputs = format!("--log-outputs=stderr,stdout,{}", cluster.members[0].log.display());
+    let file = cluster.directory.join("m1.log");
+    let outputs = format!("--log-outputs=stderr,stdout,{}", file.display());
     cluster.members[0].flags(&[&outputs]);
     for (command, port) in [("gateway", 2), ("grpc-proxy", 3)] {
         let (port, endpoints) = (cluster.ports.port(port), [cluster.members[0].endpoint()]);
@@ -44,7 +45,8 @@ async fn a_member_and_its_proxies_serve_and_terminate() {
     for (process, _reader) in processes {
         assert_eq!(process.wait().expect("it exits").signal(), Some(Signal::TERM.as_raw()));
     }
-    assert!(cluster.members[0].output().contains("closed etcd server"), "the file is written independently");
+    let log = std::fs::read_to_string(file).expect("the log exists");
+    assert!(log.contains("closed etcd server"), "the file is written independently");
 }
 
 #[tokio::test]

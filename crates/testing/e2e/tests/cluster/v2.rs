@@ -93,7 +93,7 @@ async fn a_ttl_continues_across_an_election() {
     let mut events = wait(port, "/lock?wait=true&stream=true").await;
     let long = succeed(port, "PUT /long?ttl=1000").await;
     succeed(port, "PUT /lock?ttl=1").await;
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     assert_eq!(events.next().await.as_deref(), Some("set /lock"));
     assert_eq!(events.next().await.as_deref(), Some("expire /lock"));
     assert_eq!(succeed(port, "GET /long").await["node"]["expiration"], long["node"]["expiration"]);
@@ -210,7 +210,7 @@ mod timed {
         let port = cluster.members[cluster.others(leader)[0]].client_port;
         let written = Instant::now();
         succeed(port, "PUT /lock?ttl=7").await;
-        cluster.members[leader].kill();
+        cluster.members[leader].crash();
         assert_eq!(succeed(port, "GET /lock?wait=true").await["action"], "expire");
         testkit::assert_in_time("the expiry", written.elapsed(), Duration::from_millis(7_800));
     }
@@ -233,7 +233,7 @@ async fn the_wait_for_a_lock_outlasts_a_compaction_and_a_restart() {
     client.compact(CompactionRequest { revision: 6, physical: true }).await.expect("a compaction");
     cluster.wait_until_consistent().await;
     cluster.members[follower].client().defragment().await.expect("the compacted records are removed");
-    cluster.members[follower].kill();
+    cluster.members[follower].crash();
     cluster.members[follower].start();
     cluster.leader().await;
     let mut waits = Vec::new();

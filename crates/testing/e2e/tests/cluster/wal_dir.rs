@@ -29,8 +29,9 @@ pub async fn start_and_expect(cluster: &mut Cluster, keys: &[&str]) {
 /// Starts a member that must exit with an error. Returns its last log line.
 async fn refuses(member: &mut Member) -> String {
     member.start();
-    assert_eq!(member.ended().await.code(), Some(1));
-    member.output().lines().next_back().expect("a reason").to_owned()
+    let stopped = member.ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    stopped.log.lines().next_back().expect("a reason").to_owned()
 }
 
 pub fn set_wal_dir(member: &mut Member, wal_dir: &Path) {
@@ -81,7 +82,7 @@ async fn serves(cluster: &mut Cluster, data: &str, wal: Option<&str>, keys: &[&s
     let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
     assert_eq!(cluster.client().range(all).await.expect("a range").count, keys.len() as i64, "{data}, {wal:?}");
     put(&cluster.client(), key).await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
 }
 
 async fn is_refused(cluster: &mut Cluster, data: &str, wal: Option<&str>, reason: &str) -> String {
@@ -126,14 +127,14 @@ async fn from_the_first_start() {
     assert!(output.contains("belongs to the data directory"), "{output}");
 
     // Without the flag, the member still finds the log.
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     unset_wal_dir(&mut cluster.members[0]);
     start_and_expect(&mut cluster, &["first"]).await;
     put(&cluster.client(), "second").await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     set_wal_dir(&mut cluster.members[0], &wal);
     start_and_expect(&mut cluster, &["first", "second"]).await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
 
     // The disk is not mounted.
     let aside = cluster.directory.join("aside");
@@ -160,7 +161,7 @@ async fn from_the_first_start() {
 async fn moved_as_the_error_says() {
     let mut cluster = Cluster::start("wal-dir-later", 1, &[]).await;
     put(&cluster.client(), "first").await;
-    cluster.members[0].kill();
+    cluster.members[0].kill_when_durable().await;
     // Move the log out of the data directory, then to another directory.
     for name in ["it's a disk", "other"] {
         let wal = cluster.directory.join(name);
@@ -183,7 +184,7 @@ async fn moved_as_the_error_says() {
             set_wal_dir(&mut cluster.members[0], &wal);
         }
         start_and_expect(&mut cluster, &["first"]).await;
-        cluster.members[0].kill();
+        cluster.members[0].crash();
         assert_eq!(unset_wal_dir(&mut cluster.members[0]), wal);
         assert_eq!(files(&wal.join("log")), 1);
     }
@@ -198,7 +199,7 @@ async fn moved_as_the_error_says() {
 async fn interrupted_before_the_old_log_was_moved_aside() {
     let mut cluster = Cluster::start("wal-dir-both", 1, &[]).await;
     put(&cluster.client(), "first").await;
-    cluster.members[0].kill();
+    cluster.members[0].kill_when_durable().await;
     set_wal_dir(&mut cluster.members[0], &cluster.directory.join("wal"));
     let output = refuses(&mut cluster.members[0]).await;
     let (begun, aside) = output.split('`').nth(1).and_then(|all| all.rsplit_once(" && ")).expect("a command");
@@ -214,7 +215,7 @@ async fn interrupted_before_the_old_log_was_moved_aside() {
 async fn restored_with_the_same_flag() {
     let mut old = Cluster::start("wal-dir-backup", 1, &[]).await;
     put(&old.client(), "first").await;
-    old.members[0].kill();
+    old.members[0].kill_when_durable().await;
     let mut cluster = Cluster::plan("wal-dir-restored", 1, &[]);
     let wal = cluster.directory.join("wal");
     let member = &mut cluster.members[0];
@@ -224,7 +225,7 @@ async fn restored_with_the_same_flag() {
     assert_eq!(files(&wal.join("log")), 1);
 
     // `cp -aL` creates a data directory that contains the log.
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     unset_wal_dir(&mut cluster.members[0]);
     let (data, copy) = (cluster.members[0].data.clone(), cluster.directory.join("copy"));
     command::succeed(Command::new("cp").arg("-aL").arg(&data).arg(&copy), b"");

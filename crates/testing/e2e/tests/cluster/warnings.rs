@@ -1,24 +1,24 @@
 //! A healthy member logs no warnings, and repeated warnings are rate-limited.
 
 use crate::SHORT;
-use crate::records::{NO_QUORUM, all_records, records};
+use crate::records::{NO_QUORUM, all_records, first_records, mark, records};
 use proto::raftpb::{Message, MessageType};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::time::Instant;
 use testkit::peer_port::post;
-use testkit::{Cluster, Member, http1};
+use testkit::{Cluster, http1};
 
 /// Keeps a busy machine from causing warnings about slow requests.
 const NOT_SLOW: [&str; 2] = ["--warning-apply-duration=1m", "--warning-unary-request-duration=1m"];
 
 /// All warnings, except those about disabled fsync and about a busy machine.
-fn warnings(member: &Member) -> Vec<Value> {
+fn warnings(log: &str) -> Vec<Value> {
     let is_expected = |record: &Value| {
         let starts = |start| record["msg"].as_str().is_some_and(|text| text.starts_with(start));
         starts("fsync is off") || starts("leader failed to send out heartbeat on time")
     };
-    all_records(member).into_iter().filter(|record| record["level"] != "info" && !is_expected(record)).collect()
+    all_records(log).into_iter().filter(|record| record["level"] != "info" && !is_expected(record)).collect()
 }
 
 /// Starts members with different delays between them, and restarts one. Returns their warnings.
@@ -31,14 +31,13 @@ async fn start_and_restart() -> Vec<Value> {
             if round > 0 {
                 let member = &cluster.members[number];
                 let message = ["starting an etcd server", "started remote peer"][round - 1];
-                testkit::until("the member reaches this stage", async || {
-                    member.output().contains(message).then_some(())
-                })
-                .await;
+                member.logged(message).await;
             }
         }
         cluster.leader().await;
-        all.extend(cluster.members.iter().flat_map(warnings));
+        for member in &cluster.members {
+            all.extend(warnings(&mark(member).await));
+        }
         let follower = cluster.others(cluster.leader().await)[0];
         let member = &mut cluster.members[follower];
         member.signal(Signal::TERM);
@@ -46,7 +45,7 @@ async fn start_and_restart() -> Vec<Value> {
         member.start();
         cluster.leader().await;
         // The other members warn about the lost peer, as in etcd.
-        all.extend(warnings(&cluster.members[follower]));
+        all.extend(warnings(&mark(&cluster.members[follower]).await));
     }
     all
 }
@@ -84,21 +83,21 @@ async fn a_refused_peer_is_logged_once_with_the_reason() {
             ("x-raft-to", &to),
             ("x-etcd-cluster-id", cluster_id),
         ];
-        let before = warnings(member).len();
+        let before = warnings(&mark(member).await).len();
         for _ in 0..20 {
             let request = http1::request("GET", "/raft/stream/message/57a2", &headers, "");
             assert_eq!(http1::ask(member.peer_port, request).await.status.as_u16(), status, "{reason}");
         }
-        testkit::until("the refusal is logged", async || (warnings(member).len() > before).then_some(())).await;
-        let new = &warnings(member)[before..];
+        let logged = async || Some(warnings(&mark(member).await)).filter(|all| all.len() > before);
+        let new = &testkit::until("the refusal is logged", logged).await[before..];
         assert_eq!(new.len(), 1, "{new:#?}");
         assert_eq!(new[0]["msg"], "refused a member at the peer port");
         assert_eq!(new[0]["remote-peer-id"], "57a2");
         assert!(new[0]["remote-addr"].as_str().is_some_and(|address| address.starts_with("127.0.0.1:")), "{}", new[0]);
         assert!(new[0]["reason"].as_str().is_some_and(|message| message.contains(reason)), "{reason}: {}", new[0]);
     }
-    cluster.members[0].terminate().await;
-    assert_eq!(records(&cluster.members[0], "refused a member at the peer port").len(), cases.len());
+    let log = cluster.members[0].terminate().await.log;
+    assert_eq!(records(&log, "refused a member at the peer port").len(), cases.len());
 }
 
 #[tokio::test]
@@ -111,8 +110,7 @@ async fn messages_for_another_member_are_logged_once_with_the_reason() {
     for _ in 0..20 {
         assert_eq!(post(member, header.cluster_id, &message).await, 403);
     }
-    cluster.members[0].terminate().await;
-    let mut output = warnings(&cluster.members[0]);
+    let mut output = warnings(&cluster.members[0].terminate().await.log);
     output.retain(|warning| warning["remote-peer-id"] == "57a2");
     assert_eq!(output.len(), 1, "{output:#?}");
     let reason = output[0]["reason"].as_str().expect("a reason");
@@ -132,16 +130,16 @@ async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
             let reason = record["lacking"][0].as_str().expect("a reason");
             reason.contains("cluster ID mismatch") && reason.contains("--initial-cluster-token")
         };
+        member.logged(NO_QUORUM).await;
         testkit::until("a repeated warning names the mismatch", async || {
-            records(member, NO_QUORUM).iter().skip(1).any(names_the_mismatch).then_some(())
+            records(&mark(member).await, NO_QUORUM).iter().skip(1).any(names_the_mismatch).then_some(())
         })
         .await;
-        member.logged("refused a member at the peer port").await;
-        let refusal = &records(member, "refused a member at the peer port")[0];
+        let refusal = &first_records(member, "refused a member at the peer port", 1).await[0];
         assert_eq!(refusal["error"], "request cluster ID mismatch", "Bitnami's script must not delete the data");
         for message in ["refused a member at the peer port", "request sent was ignored by remote peer"] {
-            testkit::until(message, async || records(member, message).pop()).await;
-            let lines = records(member, message);
+            first_records(member, message, 1).await;
+            let lines = records(&mark(member).await, message);
             let once_a_minute = 1..=1 + begun.elapsed().as_secs() / 60;
             assert!(once_a_minute.contains(&(lines.len() as u64)), "{message:?} of {}: {lines:#?}", member.name);
         }

@@ -284,7 +284,7 @@ async fn a_watch_outlives_its_member() {
     });
     for number in 0..3 {
         load.wait_for_writes(50).await;
-        cluster.members[number].kill();
+        cluster.members[number].crash();
         load.wait_for_writes(50).await;
         cluster.members[number].start();
         cluster.leader().await;
@@ -307,8 +307,8 @@ async fn watch_until_there_is_no_leader() -> Duration {
         Some(stream)
     })
     .await;
-    cluster.members[1].kill();
-    cluster.members[2].kill();
+    cluster.members[1].crash();
+    cluster.members[2].crash();
     let killed = Instant::now();
     let ended = testkit::in_time("the end of the stream", stream.recv()).await;
     assert_eq!(ended.expect_err("no leader").to_string(), "etcdserver: no leader");

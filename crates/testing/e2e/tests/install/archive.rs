@@ -105,7 +105,7 @@ async fn three_members_keep_a_key_over_the_loss_of_one() {
     let [first, other] = [leader, (leader + 1) % 3].map(|number| cluster.members[number].endpoint());
     assert_eq!(archive.output("etcdctl", &format!("--endpoints {first} put name joe")), "OK\n");
 
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     cluster.leader().await;
     assert_eq!(archive.output("etcdctl", &format!("--endpoints {other} get name")), "name\njoe\n");
     let backup = archive.path("backup.db").display().to_string();

@@ -95,13 +95,13 @@ async fn alerts_follow_the_state_of_a_cluster() {
 
     let leader = cluster.leader().await;
     let followers = cluster.others(leader);
-    cluster.members[followers[0]].kill();
+    cluster.members[followers[0]].crash();
     prometheus.expect_alerts(&["EtcdArchiverMissing", "EtcdMemberDown"]).await;
 
-    cluster.members[followers[1]].kill();
+    cluster.members[followers[1]].crash();
     prometheus.expect_alerts(&["EtcdArchiverMissing", "EtcdMemberDown", "EtcdNoLeader", "EtcdQuorumLost"]).await;
 
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     prometheus.expect_alerts(&["EtcdArchiverMissing", "EtcdMemberDown", "EtcdQuorumLost"]).await;
 }
 

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
-use testkit::{Process, log, project_root};
+use testkit::{Log, Process, project_root};
 
 /// A program of Kubernetes, `helm` or `docker-compose`.
 #[track_caller]
@@ -31,32 +31,28 @@ pub fn unique_name() -> String {
 /// A background process. Dropping it kills it, and prints the end of its log if the test has failed.
 pub struct Daemon {
     pub process: Process,
-    log: PathBuf,
+    pub log: Log,
 }
 
 impl Daemon {
     pub fn start(command: &mut Command, log: &Path) -> Daemon {
-        Daemon { process: Process::spawn_logged(command, log).unwrap(), log: log.to_owned() }
+        Daemon { process: Process::spawn_logged(command, log).unwrap(), log: Log::new(log) }
     }
 
-    pub fn log(&self) -> String {
-        log::read(&self.log)
-    }
-
-    pub fn log_tail(&self) -> String {
-        log::tail(&self.log, 30)
+    pub fn log_tail(&self) -> impl std::fmt::Display {
+        self.log.tail(30)
     }
 
     #[track_caller]
     pub fn assert_running(&mut self) {
-        assert_eq!(self.process.exit_status(), None, "the process of {} has exited", self.log.display());
+        assert_eq!(self.process.exit_status(), None, "the process of {} has exited", self.log);
     }
 }
 
 impl Drop for Daemon {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("--- {}\n{}", self.log.display(), self.log_tail());
+            eprintln!("--- {}\n{}", self.log, self.log_tail());
         }
     }
 }

@@ -59,7 +59,7 @@ async fn the_archiver_needs_less_than_100_megabytes() {
     toggle_outage(&location);
     check(&archiver, revision, "the archiver, after an outage of the store").await;
 
-    archiver.process.kill();
+    archiver.process.crash();
     let mut verify = command::new(ours("etcdutl"));
     verify.args(["archive", "verify"]).arg(&location).env("TMPDIR", &cluster.directory);
     let status = Process::spawn(&mut verify).expect("etcdutl starts").wait_for(STEP_TIMEOUT);

@@ -4,7 +4,7 @@ use crate::memory::{self, MIB};
 use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, Member, Process, command};
+use testkit::{Cluster, Log, Member, command};
 use tokio::task::JoinSet;
 
 const VALUE_BYTES: usize = 32 << 10;
@@ -56,8 +56,7 @@ async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
     let (leader, member) = (&cluster.members[0], &cluster.members[number]);
     let (started, first, mut retained_most) = (Instant::now(), revision(leader).await.expect("a status"), 0);
     // The installation lasts at least until the leader retains a segment, however fast the machine is.
-    let is_installing = async || member.output().contains("applying snapshot").then_some(());
-    testkit::within("the snapshot has arrived", STEP_TIMEOUT, &mut { is_installing }).await;
+    member.log.with_timeout(STEP_TIMEOUT).line("applying snapshot").await;
     member.pause();
     testkit::within("a segment is retained", STEP_TIMEOUT, &mut async || (retained_bytes(leader) > 0).then_some(()))
         .await;
@@ -72,7 +71,6 @@ async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
     let (rate, retained) = (per_second * VALUE_BYTES as f64 / MIB as f64, retained_most / MIB);
     println!("caught up in {:.0?} at {rate:.0} MiB/s of writes; {retained} MiB were retained", started.elapsed());
     member.logged("applied snapshot").await;
-    assert_eq!(member.output().matches("applied snapshot").count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,21 +87,21 @@ async fn a_learner_and_a_replacement_need_one_snapshot_under_full_load() {
     let added = testkit::until("a learner is added", add).await;
     join(&mut cluster, 3, &[0, 1, 2]).await;
     client.member_remove(added.member.expect("the learner").id).await.expect("a removal");
-    cluster.members[3].kill();
+    assert_eq!(cluster.members[3].terminate().await.log.matches("applied snapshot").count(), 1);
 
     let (endpoint, url) = (cluster.members[0].endpoint(), cluster.members[4].peer_url());
     let mut replace = command::new(testkit::ours("etcdctl"));
     replace.args(["--endpoints", &endpoint, "member", "replace", "m3", &url, "--name", "m5"]);
-    let log = cluster.directory.join("replace.log");
-    let replace = Process::spawn_logged(&mut replace, &log).expect("etcdctl starts");
-    testkit::until("the replacement is added", async || testkit::log::read(&log).contains("ETCD_NAME").then_some(()))
-        .await;
+    let log = Log::new(cluster.directory.join("replace.log")).with_timeout(STEP_TIMEOUT);
+    let mut replace = log.spawn(&mut replace).expect("etcdctl starts");
+    log.line("ETCD_NAME").await;
     join(&mut cluster, 4, &[0, 1, 2]).await;
-    let ended = tokio::task::spawn_blocking(|| replace.wait_for(STEP_TIMEOUT)).await.expect("waiting does not panic");
-    assert!(ended.is_some_and(|status| status.success()), "{}", testkit::log::read(&log));
-    cluster.members[2].kill();
+    let ended = tokio::task::spawn_blocking(move || log.wait_for_exit(&mut replace)).await.expect("etcdctl exits");
+    assert!(ended.status.success(), "{}", ended.log);
+    cluster.members[2].crash();
 
     drop(writers);
     memory::check("the leader", memory::peak(&cluster.members[0]), 600 * MIB);
     cluster.wait_until_consistent().await;
+    assert_eq!(cluster.members[4].terminate().await.log.matches("applied snapshot").count(), 1);
 }

@@ -9,7 +9,7 @@ use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Instant;
-use supervised::{Supervised, repairs};
+use supervised::{Supervised, repair_kind};
 use testkit::damage::{self, Log};
 use testkit::{Cluster, Member};
 
@@ -57,13 +57,13 @@ async fn every_round_ends_with_three_equal_voters() {
         let leader = supervised.until_three_voters().await;
         let victim = (leader + fault.after_leader) % 3;
         println!("round {round} of seed {seed}, m{}: {fault:?}", victim + 1);
-        let (before, began) = (repairs(&supervised.cluster.members[victim]).len(), Instant::now());
+        let began = Instant::now();
         fault.inject(&mut supervised, victim).await;
         supervised.until_equal().await;
-        println!("  {:?} after {:.1?}", &repairs(&supervised.cluster.members[victim])[before..], began.elapsed());
+        println!("  equal after {:.1?}", began.elapsed());
     }
-    supervised.cluster.members.iter().flat_map(repairs).for_each(|kind| *counts.entry(kind).or_default() += 1);
-    let writes = supervised.finish().await;
+    let (writes, kinds) = supervised.finish().await;
+    kinds.into_iter().for_each(|kind| *counts.entry(kind).or_default() += 1);
     report(&format!("{rounds} rounds in {:.0?}, {writes} writes, none lost; repairs: {counts:?}", started.elapsed()));
     assert!(rounds < 100 || counts.len() == 4, "a kind of repair has not occurred");
 }
@@ -84,16 +84,18 @@ async fn a_large_member_is_a_voter_again() {
         let victim = (supervised.until_three_voters().await + 1) % 3;
         supervised.cluster.members.iter().for_each(memory::reset_peak);
         let member = &mut supervised.cluster.members[victim];
-        member.kill();
+        member.crash();
         if is_wiped {
             damage::wipe(&member.data);
         } else {
             // The scrub finds this at once, and no part of the store remains usable.
             damage::flip_bit(&damage::segments(&member.data, Log::Revisions)[0], 10_000);
         }
-        let (before, started) = (repairs(member).len(), Instant::now());
-        let new_repair = async |cluster: &Cluster| repairs(&cluster.members[victim]).get(before).cloned();
-        let kind = supervised.until("the member is repaired", new_repair).await;
+        let started = Instant::now();
+        let log = member.log.rest().with_timeout(10 * testkit::TIMEOUT);
+        let repair = tokio::spawn(async move { log.line_where("a repair", |line| repair_kind(line).is_some()).await });
+        supervised.until("the member is repaired", async |_: &Cluster| repair.is_finished().then_some(())).await;
+        let kind = repair_kind(&repair.await.expect("the repair is logged")).expect("a kind");
         supervised.until_three_voters().await;
         let peak = |offset: usize| memory::peak(&supervised.cluster.members[(victim + offset) % 3]) / MIB;
         report(&format!(

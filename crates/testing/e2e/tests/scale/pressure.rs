@@ -16,8 +16,8 @@ const MEMORY_BYTES: u64 = 112 * MIB + 80 * MIB;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_that_wait_for_their_turn_time_out_without_a_leader() {
     let mut cluster = Cluster::start("scale-pressure", 3, &[]).await;
-    cluster.members[1].kill();
-    cluster.members[2].kill();
+    cluster.members[1].crash();
+    cluster.members[2].crash();
     let member = &cluster.members[0];
     testkit::until("there is no leader", async || (member.status().await?.leader == 0).then_some(())).await;
     memory::reset_peak(member);

@@ -27,22 +27,23 @@ async fn a_store_is_replaced_from_a_peer_in_bounded_memory() {
 
     // The scrub finds the damage, and the next start repairs it.
     let member = &mut cluster.members[2];
-    member.kill();
+    member.crash();
     damage::flip_bit(&damage::segments(&member.data, Log::Revisions)[0], MIB);
     member.start();
-    assert_eq!(member.ended().await.code(), Some(2));
+    assert_eq!(member.ended().await.status.code(), Some(2));
+    let log = member.log.rest().with_timeout(Duration::from_secs(600));
     member.start();
-    let (started, before, mut slowest) = (Instant::now(), member.output().len(), Duration::ZERO);
-    let mut is_ready = async || {
+    let started = Instant::now();
+    let mut slowest = Duration::ZERO;
+    let write = async || {
         let sent = Instant::now();
         client.put(put(0, 100)).await.expect("a put");
         slowest = slowest.max(sent.elapsed());
         assert_eq!(member.describe_exit(), None);
-        member.output()[before..].contains("notified init daemon").then_some(())
     };
-    testkit::within("the member is ready", Duration::from_secs(600), &mut is_ready).await;
+    log.repeat_until("the member is ready", |line| line.contains("notified init daemon"), write).await;
     println!("ready after {:.1?}; the slowest put took {slowest:.0?}", started.elapsed());
-    assert!(member.output().contains("store-from-peer"));
+    member.logged("store-from-peer").await;
     cluster.members.iter().for_each(|member| memory::check(&member.name, memory::peak(member), 380 * MIB));
     assert_eq!(cluster.id(2).await, id);
     cluster.wait_until_consistent().await;

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 use testkit::certificates::client_tls;
-use testkit::{Member, POLL, Ports, Process, TIMEOUT, command, log};
+use testkit::{Member, POLL, Ports, Process, TIMEOUT, command};
 
 const MEMBERS: usize = 3;
 /// A program that runs longer is considered hung.
@@ -60,10 +60,10 @@ async fn main() -> Result<ExitCode> {
     wait_until_serving(&mut members).await.with_context(|| format!("logs: {}", directory.display()))?;
     let output = directory.join("program.log");
     let status = Process::spawn_logged(&mut program(&arguments.command, &members), &output)?.wait_for(PROGRAM_TIMEOUT);
-    members.iter_mut().for_each(Member::kill);
+    members.iter_mut().for_each(Member::crash);
 
-    let output = log::read(&output);
-    let panic = members.iter().flat_map(|member| log::panics(&member.log)).next();
+    let output = String::from_utf8_lossy(&fs::read(output)?).into_owned();
+    let panic = members.iter().flat_map(|member| member.log.panics()).next();
     let (code, reason) = match (panic, status) {
         (Some(panic), _) => (ExitCode::FAILURE, format!("a member panicked: {panic}")),
         (None, None) => (ExitCode::FAILURE, format!("the program has not exited after {PROGRAM_TIMEOUT:?}")),

@@ -38,7 +38,7 @@ async fn a_private_file_gets_exactly_the_documented_line_and_is_continued_after_
     assert_eq!(audited.log.path().metadata().expect("a file").permissions().mode() & 0o777, 0o600);
 
     // Replaying the raft log adds no line.
-    audited.member().kill();
+    audited.member().crash();
     audited.member().start();
     audited.server.cluster.leader().await;
     audited.member().client().kv().put("b", "value").await.expect("a put");

@@ -71,19 +71,20 @@ async fn a_line_that_a_crash_cut_off_damages_no_later_record() {
     let plain = log.directory.join("etcd.log");
     let flags = [&*log.flag(), &format!("--log-outputs=stderr,{}", plain.display())];
     let mut cluster = Cluster::plan("audit-cut", 1, &flags);
-    for path in [&log.path(), &plain, &cluster.members[0].log] {
+    let stderr = log.directory.join("stderr.log");
+    cluster.members[0].log = testkit::Log::new(&stderr);
+    for path in [&log.path(), &plain, &stderr] {
         std::fs::write(path, FRAGMENT).expect("a file");
     }
     cluster.start_all();
     cluster.leader().await;
     cluster.client().kv().put("after", "").await.expect("a put");
-    cluster.members[0].terminate().await;
+    let output = cluster.members[0].terminate().await.log;
 
     let later = |text: String| parse(text.strip_prefix(&format!("{FRAGMENT}\n")).expect("the fragment has a line"));
     assert_eq!(count(&later(log.text())), (1, 0));
-    let output = cluster.members[0].output();
     let on_stderr: String = testkit::log::complete_lines(&output).flat_map(|line| [line, "\n"]).collect();
-    assert!(parse(&on_stderr).contains(&later(testkit::log::read(&plain))[0]));
+    assert!(parse(&on_stderr).contains(&later(std::fs::read_to_string(&plain).expect("the file exists"))[0]));
 }
 
 #[tokio::test]
@@ -128,8 +129,7 @@ async fn a_blocked_output_does_not_prevent_a_stop() {
     let log = Log::new();
     let (mut cluster, _reader) = start_with_pipe(&log).await;
     write_long_line(&cluster.members[0]).await;
-    cluster.members[0].terminate().await;
-    assert!(cluster.members[0].output().contains("closed etcd server"));
+    assert!(cluster.members[0].terminate().await.log.contains("closed etcd server"));
 }
 
 #[tokio::test]
@@ -157,8 +157,9 @@ async fn an_unusable_path_fails_the_start() {
     for (path, cause) in [(log.directory.to_owned(), "Is a directory"), (log.path().join("below"), "Not a directory")] {
         let mut cluster = Cluster::plan("audit-path", 1, &[&format!("--audit-log={}", path.display())]);
         cluster.start_all();
-        assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-        let error = cluster.members[0].log_tail(1);
+        let stopped = cluster.members[0].ended().await;
+        assert_eq!(stopped.status.code(), Some(1));
+        let error = stopped.tail(1);
         assert!(["--audit-log", &path.to_string_lossy(), cause].iter().all(|it| error.contains(it)), "{error}");
     }
 }
@@ -187,7 +188,7 @@ mod privileged {
             disk.free();
             cluster.members[0].terminate().await;
 
-            let text = testkit::log::read(&file);
+            let text = std::fs::read_to_string(&file).expect("the file exists");
             let later = text[before.len()..].strip_prefix("{\"le\n").expect("the written part has its own line");
             assert!(parse(later).iter().any(|record| record["count"].is_u64()), "{later}");
         }

@@ -81,6 +81,7 @@ async fn the_prefixes_need_an_audit_log() {
     let mut cluster = Cluster::plan("audit-prefixes", 1, &[PREFIXES]);
     let member = &mut cluster.members[0];
     member.start();
-    assert!(!member.ended().await.success());
-    assert!(member.output().contains("--audit-read-prefixes needs --audit-log"), "{}", member.log_tail(3));
+    let stopped = member.ended().await;
+    assert!(!stopped.status.success());
+    assert!(stopped.log.contains("--audit-read-prefixes needs --audit-log"), "{}", stopped.tail(3));
 }

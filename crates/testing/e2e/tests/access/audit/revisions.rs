@@ -173,7 +173,7 @@ async fn a_write_that_is_pending_at_a_stop_has_an_unknown_result() {
     cluster.members[0].flags(&[&log.flag()]);
     cluster.start_all();
     cluster.leader().await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     until("there is no leader", async || (cluster.members[0].status().await?.leader == 0).then_some(())).await;
     let mut connection = http2::Client::connect(cluster.members[0].client_port).await;
     let _call = connection.start(path::PUT, &put("a", 0, false));

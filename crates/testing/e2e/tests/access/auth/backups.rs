@@ -136,7 +136,7 @@ mod with_etcd {
         let member = &mut fixture.cluster.members[0];
         member.program = testkit::our_program();
         // etcd's log contains keys.
-        member.log.set_extension("imported.log");
+        member.clear_log();
         for _ in 0..2 {
             fixture.restart().await;
             assert_eq!(fixture.common_state().await, before);

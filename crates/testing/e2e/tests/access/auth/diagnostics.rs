@@ -26,10 +26,13 @@ async fn send_slow_requests(fixture: &Fixture, session: &Session) {
     let delete = DeleteRangeRequest { key: key("alice/key").into(), prev_kv: true, ..Default::default() };
     session.change(path::DELETE_RANGE, delete).await;
     let member = &fixture.cluster.members[0];
+    let methods = [path::PUT, path::RANGE, path::TXN, path::DELETE_RANGE];
+    for method in methods {
+        member.logged(method).await;
+    }
     testkit::until("the requests are reported", async || {
-        let (page, log) = (http1::get(member.client_port, "/debug/requests").await.text(), member.output());
-        let is_reported = |method| page.contains(method) && log.contains(method);
-        [path::PUT, path::RANGE, path::TXN, path::DELETE_RANGE].into_iter().all(is_reported).then_some(())
+        let page = http1::get(member.client_port, "/debug/requests").await.text();
+        methods.iter().all(|method| page.contains(method)).then_some(())
     })
     .await;
 }

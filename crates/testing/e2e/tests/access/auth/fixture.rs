@@ -84,7 +84,7 @@ impl Fixture {
     /// Kills a member, after saving its diagnostic pages for the search.
     pub async fn kill(&mut self, number: usize) {
         self.save_pages(number).await;
-        self.cluster.members[number].kill();
+        self.cluster.members[number].crash();
     }
 
     async fn save_pages(&mut self, number: usize) {
@@ -175,14 +175,19 @@ impl Fixture {
 
     /// Stops the cluster. Returns the secrets in error messages, and in the logs and pages of Quorate members.
     pub async fn leaks(&mut self) -> Vec<Leak> {
+        for member in self.cluster.members.iter().filter(|member| member.program == testkit::our_program()) {
+            assert!(member.is_running(), "{} must run, because only a graceful stop yields its log", member.name);
+        }
+
         for number in self.running() {
             self.save_pages(number).await;
             let member = &mut self.cluster.members[number];
-            // SIGKILL would lose the lines that Quorate has not written yet.
-            if member.program == testkit::our_program() { member.terminate().await } else { member.kill() }
-        }
-        for member in self.cluster.members.iter().filter(|member| member.program == testkit::our_program()) {
-            let log = member.output();
+            if member.program != testkit::our_program() {
+                member.crash();
+                continue;
+            }
+
+            let log = member.terminate().await.log;
             assert!(!log.is_empty(), "{} has no log", member.name);
             self.audit.add_text("log", &log);
             secrets::expect_no_password(&member.data);

@@ -108,15 +108,12 @@ mod with_tools {
         reader.configure(settings);
         reader.fixture.kill(0).await;
         let member = &mut reader.fixture.cluster.members[0];
-        let offset = member.output().len();
+        let log = member.log.rest();
         member.start();
-        testkit::until("the member serves", async || {
-            member.output()[offset..].contains("ready to serve").then_some(())
-        })
-        .await;
+        log.line("ready to serve").await;
         reader.run(change).await.expect("the password is changed");
 
-        reader.fixture.cluster.kill_all();
+        reader.fixture.cluster.crash_all();
         reader.fixture.cluster.members[0].arguments = original;
         reader.fixture.start_all().await;
         reader.fixture.anonymous(0).authenticate("root", "new-secret").await.expect("the new password is accepted");

@@ -49,8 +49,7 @@ async fn promote(title: &str, programs: Vec<PathBuf>) {
     assert_eq!(fixture.anonymous(1).call::<()>(path::MEMBER_PROMOTE, request).await, Err(Refusal::NoUser));
     assert_eq!(fixture.log_in(1, "alice").await.call::<()>(path::MEMBER_PROMOTE, request).await, Err(Refusal::Denied));
     let root = fixture.log_in(1, "root").await;
-    let log = || fixture.cluster.members[2].output();
-    testkit::until("the learner serves", async || log().contains("ready to serve").then_some(())).await;
+    fixture.cluster.members[2].logged("ready to serve").await;
     testkit::until("the learner is promoted", async || {
         if let Err(status) = root.send::<()>(path::MEMBER_PROMOTE, request).await {
             assert!(status.message().ends_with("which is in sync with leader"), "{status}");

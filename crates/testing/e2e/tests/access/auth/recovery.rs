@@ -47,7 +47,7 @@ async fn catch_up(title: &str, sender: PathBuf, receiver: PathBuf) {
         fixture.kill(2).await;
         // A new leader retains no entries for a member that is down.
         fixture.elect(0).await;
-        let offset = fixture.cluster.members[2].output().len();
+        let log = fixture.cluster.members[2].log.rest();
         let root = fixture.log_in(0, "root").await;
         root.add_account(&added).await;
         root.revoke_role(&revoked, &revoked).await;
@@ -59,7 +59,8 @@ async fn catch_up(title: &str, sender: PathBuf, receiver: PathBuf) {
         fixture.expect_account(2, &added).await;
         let session = fixture.log_in(2, &revoked).await;
         fixture.expect_access(session.token(), &format!("{revoked}/key"), Err(Refusal::Denied)).await;
-        if fixture.cluster.members[2].output()[offset..].contains("applied snapshot") {
+        // A late line only costs another round.
+        if tokio::time::timeout(std::time::Duration::from_secs(1), log.line("applied snapshot")).await.is_ok() {
             break;
         }
     }

@@ -6,7 +6,7 @@ mod with_etcd;
 
 use proto::etcdserverpb::{MemberListRequest, PutRequest};
 use std::path::PathBuf;
-use testkit::{Cluster, Member};
+use testkit::{Cluster, Member, Stopped};
 
 /// Members without `--initial-cluster`.
 fn plan(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> Cluster {
@@ -51,12 +51,12 @@ async fn assert_rejoins(mut cluster: Cluster) {
 
 /// Starts a member with further flags. It must exit with this cause, and create no data.
 async fn assert_refused(member: &mut Member, flags: &[&str], cause: &str) {
-    let (arguments, logged) = (member.arguments.len(), member.output().len());
+    let arguments = member.arguments.len();
     member.flags(flags);
     member.start();
-    let code = member.ended().await.code();
+    let Stopped { status, last_run: output, .. } = member.ended().await;
     member.arguments.truncate(arguments);
-    let output = member.output().split_off(logged);
+    let code = status.code();
     assert!(code == Some(1) && output.lines().last().unwrap().contains(cause), "{code:?}, not {cause:?}: {output}");
     if cause == "has already been bootstrapped" {
         std::fs::remove_file(member.data.join("has-run")).expect("the member remembers that");

@@ -26,7 +26,7 @@ async fn a_mixed_cluster_forms_and_restarts_without_srv_records() {
     cluster.start_all();
     assert_formed(&cluster).await;
 
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     dns.serve(&["m1", "m2", "m3"].map(host));
     cluster.start_all();
     assert_formed(&cluster).await;
@@ -49,9 +49,9 @@ async fn members_agree_on_one_that_has_not_started() {
     cluster.leader().await;
     // Chains are compared twice a second, and only a mismatch leaves a trace.
     tokio::time::sleep(std::time::Duration::from_secs(2)).await;
-    assert!(cluster.members.iter().all(|member| !member.output().contains("hash chains differ")));
     cluster.start_all();
     assert_formed(&cluster).await;
+    assert!(cluster.terminate_all().await.iter().all(|member| !member.log.contains("hash chains differ")));
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn a_member_joins_by_its_record() {
     cluster.members[0].start();
     cluster.leader().await;
     dns.stop();
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     cluster.members[0].start();
     cluster.leader().await;
 

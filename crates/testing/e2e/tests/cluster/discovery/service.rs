@@ -25,17 +25,17 @@ async fn the_wait_outlasts_restarts_and_members_with_data_need_no_service() {
         member.logged(WAITING).await;
     }
     cluster.members[0].signal(Signal::TERM);
-    assert_eq!(cluster.members[0].ended().await.signal(), Some(Signal::TERM.as_raw()));
+    assert_eq!(cluster.members[0].ended().await.status.signal(), Some(Signal::TERM.as_raw()));
     assert!(!cluster.members[0].data.exists());
 
-    service.kill_all();
+    service.crash_all();
     cluster.members[2].flags(&["--discovery-request-timeout", "1s"]);
     cluster.start_all();
     cluster.members[2].logged("retry connecting to discovery service").await;
     service.start_all();
     assert_formed(&cluster).await;
 
-    service.kill_all();
+    service.crash_all();
     cluster.members[0].signal(Signal::TERM);
     cluster.members[0].ended().await;
     cluster.start_all();
@@ -74,7 +74,7 @@ async fn errors_name_their_cause() {
     cluster.wait_for_membership().await;
 
     assert_refused(&mut cluster.members[2], &[], "cluster is full: --discovery-token was already used").await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     std::fs::remove_dir_all(&cluster.members[1].data).unwrap();
     assert_refused(
         &mut cluster.members[1],
@@ -132,5 +132,5 @@ pub async fn forms_with_tls_and_a_user(service: PathBuf, members: Vec<PathBuf>) 
     }
     cluster.start_all();
     assert_formed(&cluster).await;
-    assert!(!cluster.members[0].output().contains("hunter2"));
+    assert!(!cluster.members[0].terminate().await.log.contains("hunter2"));
 }

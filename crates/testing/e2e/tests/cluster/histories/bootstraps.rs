@@ -32,7 +32,7 @@ async fn superseded(title: &str, size: u16, count: usize) -> Cluster {
 #[tokio::test]
 async fn a_shorter_new_history_stops_and_the_survivor_can_continue() {
     let mut cluster = superseded("histories-shorter", 3, 1).await;
-    cluster.kill_all();
+    cluster.crash_all();
     let survivor = &mut cluster.members[2];
     survivor.flags(&["--force-new-cluster"]);
     survivor.start();
@@ -48,7 +48,7 @@ async fn a_longer_new_history_stops_until_an_operator_chooses_it() {
     until("the alarm is disarmed", async || cluster.members[0].client().alarm(disarm).await.ok()).await;
 
     // An initial member that starts after the choice does not stop the cluster again.
-    cluster.members[4].kill();
+    cluster.members[4].crash();
     let late = &mut cluster.members[3];
     wipe(late);
     late.start();
@@ -91,10 +91,9 @@ async fn wiped_members_remember_that_they_have_run_until_all_are_wiped() {
     for member in &mut cluster.members[..2] {
         wipe(member);
         member.start();
-        member.ended().await;
-        assert!(member.output().contains("has already been bootstrapped"));
+        assert!(member.ended().await.log.contains("has already been bootstrapped"));
     }
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     cluster.members[..2].iter_mut().for_each(Member::start);
     for member in &cluster.members[..2] {
         member.logged("\"awaited\":\"m3\"").await;
@@ -117,7 +116,7 @@ async fn a_strict_start_waits_for_a_paused_survivor() {
     cluster.members[2].pause();
     for member in &mut cluster.members[..2] {
         wipe(member);
-        std::fs::remove_file(&member.log).expect("the log exists");
+        member.clear_log();
         member.start();
     }
     for member in &cluster.members[..2] {
@@ -126,8 +125,7 @@ async fn a_strict_start_waits_for_a_paused_survivor() {
     }
     cluster.members[2].signal(rustix::process::Signal::CONT);
     for member in &mut cluster.members[..2] {
-        member.ended().await;
-        assert!(member.output().contains("has already been bootstrapped"));
+        assert!(member.ended().await.log.contains("has already been bootstrapped"));
     }
     assert_eq!(stored(&cluster.members[2], "old").await, 3);
 }
@@ -187,7 +185,7 @@ async fn a_member_that_has_missed_an_export_and_an_import_catches_up() {
     write(&cluster.members[0], "missed", 1).await;
     cluster.members[2].start();
     write(&cluster.members[2], "later", 1).await;
-    assert!(!cluster.members[2].output().contains(APART));
+    assert!(!cluster.members[2].terminate().await.log.contains(APART));
 }
 
 #[tokio::test]

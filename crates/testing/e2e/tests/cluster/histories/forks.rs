@@ -93,7 +93,7 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
         for (number, member) in cluster.members.iter_mut().enumerate() {
             wipe(member);
             restore(member, &pairs, TITLE, &backup);
-            std::fs::write(&member.log, "").unwrap();
+            member.clear_log();
             member.start();
             // The last one has no peer with the old data.
             member.logged(if number < 2 { APART } else { "serving peer traffic" }).await;
@@ -119,7 +119,7 @@ async fn a_restore_of_an_empty_backup_is_not_undone() {
     for (number, member) in cluster.members.iter_mut().enumerate() {
         wipe(member);
         restore(member, &pairs, TITLE, &backup);
-        std::fs::write(&member.log, "").unwrap();
+        member.clear_log();
         member.start();
         member.logged(if number < 2 { APART } else { "serving peer traffic" }).await;
     }
@@ -137,7 +137,7 @@ async fn no_empty_cluster_begins_beside_a_restored_member() {
     let (backup, pairs) = (save(&cluster), pairs(&cluster));
     cluster.members.iter_mut().for_each(wipe);
     restore(&cluster.members[0], &pairs, TITLE, &backup);
-    std::fs::write(&cluster.members[0].log, "").unwrap();
+    cluster.members[0].clear_log();
     cluster.members[0].start();
     cluster.members[0].logged("serving peer traffic").await;
     cluster.start_all();
@@ -161,21 +161,20 @@ async fn a_leftover_forced_start_is_refused() {
     let member = &mut cluster.members[0];
     member.terminate().await;
     member.start();
-    member.ended().await;
-    assert!(member.output().contains("--force-new-cluster is still set from the last start"));
+    assert!(member.ended().await.log.contains("--force-new-cluster is still set from the last start"));
     member.flags(&["--force-new-cluster=false"]);
     member.start();
     write(member, "together", 1).await;
     assert_eq!(stored(member, "together").await, 1);
 
     // A start without the flag allows the next one with it. The flag is then harmless while the member is alone.
-    cluster.kill_all();
+    cluster.crash_all();
     let member = &mut cluster.members[0];
     member.flags(&["--force-new-cluster"]);
     for count in [1, 2] {
         member.start();
         write(member, "alone", count).await;
-        member.kill();
+        member.crash();
     }
 }
 
@@ -246,7 +245,7 @@ mod with_etcd {
         }
         // Each of them in turn could form a quorum with it.
         for [down, up] in [[0, 1], [1, 0]] {
-            cluster.members[down].kill();
+            cluster.members[down].crash();
             cluster.members[up].terminate().await;
             cluster.members[up].start();
             reports(&cluster.members[up], 1).await;
@@ -312,9 +311,9 @@ mod with_etcd {
         cluster.members[0].terminate().await;
         cluster.members[0].program = testkit::our_program();
         cluster.members[0].start();
-        cluster.members[1].kill();
+        cluster.members[1].crash();
         write(&cluster.members[2], "upgraded", 1).await;
-        assert!(!cluster.members[2].output().contains(APART));
+        assert!(!cluster.members[2].terminate().await.log.contains(APART));
     }
 
     #[tokio::test]
@@ -335,7 +334,7 @@ mod with_etcd {
         write(&cluster.members[3], "late", 1).await;
         until("it is removed", async || client.member_remove(replaced).await.ok()).await;
         write(&cluster.members[3], "late", 2).await;
-        cluster.members[..2].iter_mut().for_each(Member::kill);
+        cluster.members[..2].iter_mut().for_each(Member::crash);
 
         cluster.members[2].start();
         write(&cluster.members[2], "last", 1).await;
@@ -385,15 +384,14 @@ mod with_etcd {
         for member in restored {
             wipe(member);
             restore(member, &pairs, TITLE, &backup);
-            std::fs::write(&member.log, "").unwrap();
+            member.clear_log();
             etcd[0].pause();
             member.start();
             member.logged("serving peer traffic").await;
             etcd[0].signal(rustix::process::Signal::CONT);
-            member.ended().await;
-            assert!(member.output().contains("still runs the old cluster"));
+            assert!(member.ended().await.log.contains("still runs the old cluster"));
         }
-        cluster.members[2].kill();
+        cluster.members[2].crash();
         cluster.members[..2].iter_mut().for_each(Member::start);
         write(&cluster.members[0], "new", 1).await;
         assert_eq!((stored(&cluster.members[0], "saved").await, stored(&cluster.members[0], "unsaved").await), (5, 0));

@@ -55,7 +55,7 @@ fn export(member: &Member) {
 }
 
 fn wipe(member: &mut Member) {
-    member.kill();
+    member.crash();
     damage::wipe(&member.data);
 }
 

@@ -82,7 +82,7 @@ pub async fn a_compaction_hides_no_delete(programs: Programs) -> Result<()> {
     let written = kv.put("a", "").await?;
     let (listing, mut resumed) = (kv.list("a").await?, kv.watch("a", written));
     resumed.recv().await?;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     kv.delete("a").await?;

@@ -117,7 +117,7 @@ pub async fn a_waiter_survives_a_compaction(programs: Programs) -> Result<()> {
     }
 
     // The waiter is not polled, so its watch resumes only after the delete is compacted.
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     guard.unlock().await?;
@@ -134,7 +134,7 @@ pub async fn a_lock_survives_the_loss_of_the_leader(programs: Programs) -> Resul
     let before = spawn_lock(&session);
     keys_below(&client, "m/", 2).await;
     let leader = cluster.leader().await;
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
     let during = session.enqueue("m", "").await?;
     assert!(holds(&client, guard.is_owner()).await?);
     assert!(!before.is_finished());
@@ -227,11 +227,14 @@ pub async fn holders_notice_an_unlock_through_the_service(programs: Programs) ->
     for (arguments, code) in [(&["lock", "m", "--ttl=600"][..], 1), (&["elect", "m", "value"], 1), (&with_program, 7)] {
         std::fs::write(&log, "").unwrap();
         let mut etcdctl = command::new(testkit::ours("etcdctl"));
-        let etcdctl = Process::spawn_logged(etcdctl.args(["--endpoints", &member.endpoint()]).args(arguments), &log);
-        until("etcdctl prints its key", async || testkit::log::read(&log).find("m/")).await;
+        let log = testkit::Log::new(&log);
+        let mut etcdctl = log.spawn(etcdctl.args(["--endpoints", &member.endpoint()]).args(arguments)).unwrap();
+        log.line("m/").await;
         lock_and_unlock().await;
-        assert_eq!(etcdctl.unwrap().wait().and_then(|status| status.code()), Some(code), "{arguments:?}");
-        assert_eq!(testkit::log::read(&log).matches("the key was deleted").count(), 1, "{arguments:?}");
+
+        let stopped = log.wait_for_exit(&mut etcdctl);
+        assert_eq!(stopped.status.code(), Some(code), "{arguments:?}");
+        assert_eq!(stopped.log.matches("the key was deleted").count(), 1, "{arguments:?}");
     }
     Ok(())
 }

@@ -41,7 +41,7 @@ async fn cut_off(program: &Path, user: &str) {
         has_watcher(&cluster.members[0]).await.then_some((etcdctl, watch))
     })
     .await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     Etcdctl::new(program, &majority.members).succeed(&format!("{user} put k second"));
     moving.await_line("second");
     drop(moving);
@@ -54,7 +54,7 @@ async fn majority_returns(program: &Path, user: &str) {
     let etcdctl = Etcdctl::new(program, &cluster.members[..1]);
     let watch = etcdctl.spawn(&format!("{user} watch k --rev=1"));
     watch.await_line("value");
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     watch.await_end();
     let write = etcdctl.spawn(&format!("{user} put k second"));
     until_refusal(&cluster.members[0], if user.is_empty() { "Put" } else { "Authenticate" }).await;
@@ -77,7 +77,7 @@ async fn concurrent_equal_calls_are_all_admitted() {
     let mut cluster = start(2, "").await;
     let client = cluster.members[0].client().with_resumed_watches();
     let mut sent_away = open_watch(&client).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     in_time("the end", sent_away.recv()).await.unwrap_err();
 
     // Like etcd's client, each gives up after 100 attempts. Half of them do not back off.
@@ -106,7 +106,7 @@ async fn a_watch_with_a_password_stays_unless_it_requires_a_leader() {
     let client = logged_in(&cluster.members[0], "r");
     let mut staying = open_watch(&client).await;
     let mut sent_away = open_watch(&client.with_require_leader()).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     assert!(in_time("the end", sent_away.recv()).await.unwrap_err().has_message(LEADERLESS));
     cluster.members[1].start();
     Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).succeed(&format!("{ROOT} put k second"));
@@ -117,7 +117,7 @@ async fn a_watch_with_a_password_stays_unless_it_requires_a_leader() {
 async fn a_client_with_a_password_learns_at_once_that_it_needs_no_token() {
     let mut cluster = start(2, "").await;
     let mut sent_away = open_watch(&cluster.members[0].client().with_resumed_watches()).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     in_time("the end", sent_away.recv()).await.unwrap_err();
     in_time("the login", logged_in(&cluster.members[0], "r").log_in()).await.unwrap();
 }
@@ -136,7 +136,7 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     client.compact(CompactionRequest { revision: 4, physical: true }).await.unwrap();
     let mut resumable = open_watch(&client).await;
 
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     assert!(in_time("the end", resumable.recv()).await.unwrap_err().has_message(LEADERLESS));
     let mut history = client.watch(WatchCreateRequest { start_revision: 4, ..watch("other") });
     assert_eq!(in_time("a past event", history.recv()).await.unwrap().unwrap().events.len(), 1);

@@ -30,7 +30,7 @@ async fn stopped_cluster(tokens: &str) -> Cluster {
     Etcdctl::new(&ours("etcdctl"), &cluster.members).succeed(&format!("{ROOT} put last write"));
     // SIGKILL loses the lines that are still queued.
     cluster.members[0].logged("ready to serve client requests").await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.members.iter_mut().for_each(|member| member.flags(&SHORT));
     cluster
 }
@@ -74,7 +74,8 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
     let mut watch = http1::begin(connection, watch.map(Full::new)).await.unwrap().into_body();
 
     expect_not_ready(member, STARTING).await;
-    assert_eq!(member.output().matches("ready to serve client requests").count(), 1, "only at the first start");
+    let log = crate::records::mark(member).await;
+    assert_eq!(log.matches("ready to serve client requests").count(), 1, "only at the first start");
     assert!(systemd.try_recv(&mut [0; 16]).is_err(), "systemd is not notified");
 
     let mut health = Health::watch(member).await;
@@ -211,7 +212,7 @@ async fn a_member_that_has_never_served_keeps_its_port_closed() {
     let mut cluster = Cluster::plan("never-served", 3, &SHORT);
     let member = &mut cluster.members[0];
     member.start();
-    until("it finds no quorum", async || member.output().contains("too few members").then_some(())).await;
+    member.logged("too few members").await;
     let status = member.client().with_timeout(Some(SHORT_ELECTION)).status().await;
     assert!(matches!(status, Err(quorate_client::Error::Deadline { .. })), "{status:?}");
 }
@@ -221,11 +222,11 @@ async fn a_member_that_has_never_served_keeps_its_port_closed() {
 async fn a_crash_does_not_disable_authentication() {
     let mut cluster = Cluster::start("restarted-auth", 2, &["--bcrypt-cost=4"]).await;
     enable_auth(&cluster.members[..1]);
-    cluster.kill_all();
+    cluster.crash_all();
     let member = &mut cluster.members[0];
     member.flags(&SHORT);
     member.start();
-    until("it finds no quorum", async || member.output().contains("too few members").then_some(())).await;
+    member.logged("too few members").await;
     let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
     member.client().with_timeout(Some(SHORT_ELECTION)).range(read).await.expect_err("it needs a user");
 }

@@ -201,7 +201,7 @@ async fn an_interrupted_download_invites_the_repetition_of_a_read_only() {
     for (body, _) in &mut bodies {
         testkit::http2::data(body).await;
     }
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     for (mut body, reason) in bodies {
         let error = loop {
             match in_time("a piece", body.data()).await.expect("the response is incomplete") {
@@ -250,7 +250,7 @@ async fn locks_block_no_other_call_if_a_balancer_accepts_one_connection() {
     let _waiting = wait_for_lock(&cluster.client(), &mut connect(&proxy).await, 12, 7).await;
 
     put(&proxy.client(), "k", "v").await;
-    until("the failure is logged", async || proxy.output().contains("cannot reach a member").then_some(())).await;
+    proxy.logged("cannot reach a member").await;
     let health = async || http1::get(proxy.client_port, "/health").await.text().contains("true").then_some(());
     until("the proxy is healthy", health).await;
 }

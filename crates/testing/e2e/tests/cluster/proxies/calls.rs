@@ -28,12 +28,8 @@ async fn a_silent_member_is_logged_and_gets_no_further_calls() {
     follower.signal(rustix::process::Signal::STOP);
     let impatient = client.clone().with_timeout(Some(std::time::Duration::from_millis(1500)));
     let request = PutRequest { key: "k".into(), ..PutRequest::default() };
-    until("the member is logged", async || {
-        let _ = impatient.put(request.clone()).await;
-        let is_report = |line: &str| line.contains("cannot reach a member") && line.contains(&follower.endpoint());
-        proxy.output().lines().any(is_report).then_some(())
-    })
-    .await;
+    let is_report = |line: &str| line.contains("cannot reach a member") && line.contains(&follower.endpoint());
+    proxy.log.repeat_until("the silent member", is_report, async || drop(impatient.put(request.clone()).await)).await;
     for _ in 0..6 {
         put(&client, "k", "v").await;
     }
@@ -192,15 +188,16 @@ async fn synced_endpoints_outlive_the_given_one() {
     );
     let metrics = format!("--metrics-addr=http://127.0.0.1:{metrics_port}");
     let proxy = launch(proxy, &["--endpoints-auto-sync-interval=50ms", "--advertise-client-url=", &metrics]).await;
-    let urls: Vec<String> = cluster.members.iter().map(Member::client_url).collect();
-    until("the endpoints are synced", async || urls.iter().all(|url| proxy.output().contains(url)).then_some(())).await;
+    for member in &cluster.members {
+        proxy.logged(&member.client_url()).await;
+    }
     assert_eq!(client_urls(&proxy).await.len(), 3);
 
-    cluster.members[given].kill();
+    cluster.members[given].crash();
     until("it is healthy", async || (http1::get(metrics_port, "/health").await.status == 200).then_some(())).await;
     until("a range is served", async || proxy.client().range(serializable("k")).await.ok()).await;
     assert_eq!(metric(&proxy, "/metrics", "etcd_server_has_leader").await, 1);
-    cluster.kill_all();
+    cluster.crash_all();
     for page in ["/health", "/proxy/health"] {
         let answer = http1::get(port, page).await;
         assert_eq!((answer.status.as_u16(), answer.json()["health"].as_str()), (503, Some("false")));

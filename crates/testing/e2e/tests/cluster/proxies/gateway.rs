@@ -24,7 +24,7 @@ async fn endpoints_that_are_down_are_skipped_and_tried_again() {
 
     let follower = cluster.others(cluster.leader().await)[0];
     let id = cluster.id(follower).await;
-    cluster.members[follower].kill();
+    cluster.members[follower].crash();
     assert_eq!(reached(&gateway).await, &all - &BTreeSet::from([id]));
     gateway.logged("deactivated endpoint").await;
     cluster.members[follower].start();

@@ -33,11 +33,8 @@ fn plan(command: &str, program: PathBuf, cluster: &Cluster, number: u16) -> Memb
 async fn launch(mut proxy: Member, flags: &[&str]) -> Member {
     proxy.flags(flags);
     proxy.start();
-    until("the proxy is ready", async || {
-        assert_eq!(proxy.describe_exit(), None);
-        proxy.output().contains("successfully notified init daemon").then_some(())
-    })
-    .await;
+    proxy.logged("successfully notified init daemon").await;
+    assert_eq!(proxy.describe_exit(), None);
     proxy
 }
 

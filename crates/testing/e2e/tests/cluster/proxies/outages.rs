@@ -41,13 +41,13 @@ async fn a_cached_range_does_not_outlast_a_restore_to_the_same_revision() {
     let mut cluster = Cluster::start("proxy-restore", 1, &[]).await;
     let (proxy, backup) = (grpc_proxy(&cluster, &[]).await, cluster.directory.join("backup"));
     let member = &mut cluster.members[0];
-    member.kill();
+    member.kill_when_durable().await;
     command::copy(&member.data, &backup);
     member.start();
     let revision = put(&member.client(), "k", "old").await;
     assert_eq!(value(&proxy.client(), "k").await, "old");
 
-    member.kill();
+    member.crash();
     member.flags(&["--data-dir", &backup.to_string_lossy()]);
     member.start();
     assert_eq!(put(&member.client(), "k", "new").await, revision);
@@ -67,7 +67,7 @@ mod timed {
         let mut cluster = Cluster::start("proxy-down", 1, &[]).await;
         let (proxy, id) = (grpc_proxy(&cluster, &[]).await, lease(&cluster.client()).await);
         let (mut stream, _) = watch(&proxy, &LEADER, create("k")).await;
-        cluster.kill_all();
+        cluster.crash_all();
         let mut renewals: Stream<_, LeaseKeepAliveResponse> =
             Stream::open(&proxy, path::LEASE_KEEP_ALIVE, &LEADER, LeaseKeepAliveRequest { id }).await;
         let early = tokio::time::timeout(Duration::from_secs(3), stream.try_next()).await;
@@ -122,7 +122,7 @@ mod timed {
         let started = format!("grpc_server_started_total{{{labels}}}");
         let streams = async |member: &Member| metric(member, "/metrics", &started).await;
         let mut other = Cluster::start("proxy-cut-off", 2, &[]).await;
-        other.members[1].kill();
+        other.members[1].crash();
         let (cut_off, cluster) = (&other.members[0], Cluster::start("proxy-stall", 1, &[]).await);
         let has_leader = async || metric(cut_off, "/metrics", "etcd_server_has_leader").await;
         until("the leader is lost", async || (has_leader().await == 0).then_some(())).await;
@@ -157,7 +157,7 @@ mod timed {
         let is_at_leader = stream.next().await.header.expect("a header").member_id == cluster.id(leader).await;
 
         cluster.members[if is_at_leader { followers[1] } else { leader }].pause();
-        until("the stream to the member ends", async || proxy.output().contains("no leader").then_some(())).await;
+        proxy.logged("no leader").await;
         cluster.members.iter().for_each(|member| member.signal(rustix::process::Signal::CONT));
         let revision = put(&cluster.members[cluster.leader().await].client(), "k", "").await;
         assert_eq!(revisions_until(&mut stream, revision).await, [revision]);

@@ -27,7 +27,8 @@ async fn proxies_find_endpoints_in_srv_records() {
             let mut proxy = plan();
             proxy.flags(&[flag]);
             proxy.start();
-            assert!(!proxy.ended().await.success() && proxy.output().contains(cause), "{}", proxy.output());
+            let stopped = proxy.ended().await;
+            assert!(!stopped.status.success() && stopped.log.contains(cause), "{}", stopped.log);
         }
         let proxy = launch(plan(), &["--insecure-discovery"]).await;
         assert!(put(&proxy.client(), "key", command).await > 1);

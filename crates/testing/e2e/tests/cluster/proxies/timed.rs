@@ -99,7 +99,7 @@ async fn slow_members_keep_their_streams_and_connections() {
                 assert_eq!(stream.next().await.id, id);
             }
         }
-        assert!(!connections.iter().any(JoinHandle::is_finished), "{}", proxy.output());
+        assert!(!connections.iter().any(JoinHandle::is_finished), "{}", proxy.log.tail(60));
     };
     join_all([1, 3].map(check)).await;
 }

@@ -57,7 +57,7 @@ async fn kill_each_member(mut cluster: Cluster) {
             streams.push(watch(&proxy, &[], WatchCreateRequest { start_revision, ..create("k") }).await.0);
             assert_eq!(renewals.next().await.ttl, 600);
             until("a put succeeds", try_put).await;
-            cluster.members[number].kill();
+            cluster.members[number].crash();
             cluster.leader().await;
             renewals.send(LeaseKeepAliveRequest { id });
             cluster.members[number].start();
@@ -87,7 +87,7 @@ async fn a_stream_that_requires_a_leader_ends_without_one() {
     let mut cluster = Cluster::start("proxy-leader", 3, &SHORT).await;
     let proxy = grpc_proxy(&cluster, &[]).await;
     let (mut strict, _) = watch(&proxy, &[("hasleader", "true")], create("k")).await;
-    cluster.members[..2].iter_mut().for_each(Member::kill);
+    cluster.members[..2].iter_mut().for_each(Member::crash);
     let status = strict.try_next().await.expect_err("the stream ends");
     assert_eq!((status.code(), status.message()), (tonic::Code::Unavailable, "etcdserver: no leader"));
 }

@@ -36,11 +36,8 @@ async fn haproxy(cluster: &Cluster, to: &Member, options: &str, idle: &str) -> M
 
 /// Waits until a running program has printed a text this many times.
 async fn prints(program: &mut Member, text: &str, count: usize) {
-    until(&format!("{} prints {text}", program.name), async || {
-        assert_eq!(program.describe_exit(), None);
-        (program.output().matches(text).count() >= count).then_some(())
-    })
-    .await;
+    program.log.lines(text, count).await;
+    assert_eq!(program.describe_exit(), None);
 }
 
 #[tokio::test]
@@ -69,10 +66,10 @@ async fn commands_resume_their_idle_streams() {
     put(&direct, "e/k", "value").await;
     let holder = proto::etcdserverpb::DeleteRangeRequest { key: "l/holder".into(), ..Default::default() };
     direct.delete(holder).await.expect("a deletion");
-    prints(&mut watch, "value\n", 1).await;
-    prints(&mut elect, "value\n", 1).await;
-    assert_eq!(watch.output(), "PUT\ne/k\nearly\nPUT\ne/k\nvalue\n");
-    assert_eq!(elect.output(), "e/k\nearly\ne/k\nvalue\n");
+    prints(&mut watch, "value", 1).await;
+    prints(&mut elect, "value", 1).await;
+    assert_eq!(watch.log.through("value", |line| line == "value").await, "PUT\ne/k\nearly\nPUT\ne/k\nvalue\n");
+    assert_eq!(elect.log.through("value", |line| line == "value").await, "e/k\nearly\ne/k\nvalue\n");
     prints(&mut lock, "l/", 1).await;
     until("the value is mirrored", async || (value(&direct, "copy/k").await == "value").then_some(())).await;
 }
@@ -99,7 +96,7 @@ async fn many_streams_of_the_proxy_outlast_idle_timeouts_and_a_restart() {
     }
     prints(&mut balancer, path::LEASE_KEEP_ALIVE, STREAMS).await;
 
-    cluster.kill_all();
+    cluster.crash_all();
     streams.iter().for_each(|stream| stream.send(renewal));
     prints(&mut balancer, " 503 ", STREAMS).await;
     cluster.start_all();

@@ -13,7 +13,7 @@ use testkit::{Cluster, Member, command, ours};
 async fn begin_twice(cluster: &mut Cluster, copy: &Path) {
     cluster.start_all();
     fill(cluster).await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     damage::copy(&cluster.members[0].data, copy);
     cluster.members.iter().for_each(|member| damage::wipe(&member.data));
     cluster.start_all();
@@ -37,12 +37,12 @@ fn folders(member: &Member) -> Vec<String> {
 async fn a_log_of_another_cluster_is_refused() {
     let mut other = Cluster::start("copies-other", 1, &[]).await;
     fill(&other).await;
-    other.kill_all();
+    other.kill_all_when_durable().await;
     let mut cluster = Cluster::plan("copies-foreign", 1, &[]);
     let (twin, own) = (cluster.directory.join("twin"), cluster.directory.join("own"));
     begin_twice(&mut cluster, &twin).await;
     let member = &mut cluster.members[0];
-    member.kill();
+    member.kill_when_durable().await;
     damage::copy(&member.data, &own);
     for (source, part) in [(&other.members[0].data, "member/store"), (&twin, "member/store"), (&twin, "member/log")] {
         damage::copy(&source.join(part), &member.data.join(part));
@@ -101,9 +101,9 @@ async fn a_store_file_that_gives_eio_is_repaired_at_the_start_and_after_a_read()
     let client = member.client();
     let read =
         tokio::spawn(async move { client.range(RangeRequest { key: "k000".into(), ..Default::default() }).await });
-    member.ended().await;
+    let stopped = member.ended().await;
     read.abort();
-    assert!(member.output().contains("Restart the member: it repairs the damage"));
+    assert!(stopped.log.contains("Restart the member: it repairs the damage"));
     member.start();
     expect_values(member).await;
     assert_eq!(rebuilds(member), 2);
@@ -117,7 +117,7 @@ async fn auto_rejoin_leaves_a_damaged_member_of_another_history_to_the_operator(
     let old = cluster.id(0).await;
     cluster.wait_for_membership().await;
     let member = &mut cluster.members[0];
-    member.kill();
+    member.crash();
     damage::copy(&survivor, &member.data);
     damage::segments(&member.data, Log::WriteAhead).iter().for_each(|file| damage::cut(file, 0));
     expect_refusal(member, &["--auto-rejoin does not replace", "has another history", "etcdutl salvage"]).await;
@@ -137,7 +137,7 @@ async fn auto_rejoin_does_not_undo_a_second_restore_of_the_same_backup() {
         save.args(["--endpoints", &cluster.members[0].client_url(), "snapshot", "save"]).arg(&backup),
         b"",
     );
-    cluster.kill_all();
+    cluster.crash_all();
     for number in 0..3 {
         std::fs::remove_dir_all(&cluster.members[number].data).unwrap();
         restore(&cluster, number, &backup);
@@ -147,7 +147,7 @@ async fn auto_rejoin_does_not_undo_a_second_restore_of_the_same_backup() {
     fill(&cluster).await;
     cluster.wait_for_membership().await;
 
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     std::fs::remove_dir_all(&cluster.members[2].data).unwrap();
     restore(&cluster, 2, &backup);
     cluster.members[2].start();
@@ -156,7 +156,7 @@ async fn auto_rejoin_does_not_undo_a_second_restore_of_the_same_backup() {
 
     // Damage does not let it rejoin either.
     let member = &mut cluster.members[2];
-    member.kill();
+    member.crash();
     damage::segments(&member.data, Log::WriteAhead).iter().for_each(|file| damage::cut(file, 0));
     expect_refusal(member, &["a backup that was just restored", "stop all members"]).await;
 }

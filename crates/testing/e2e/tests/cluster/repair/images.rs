@@ -53,17 +53,16 @@ async fn one_peer_suffices_while_the_other_hangs() {
 #[tokio::test]
 async fn the_wait_for_a_peer_ends_with_a_signal_a_refusal_or_its_start() {
     let (mut cluster, follower, others) = damaged("image-wait").await;
-    cluster.kill_all();
+    cluster.crash_all();
     let member = &mut cluster.members[follower];
     member.start();
     member.logged("will retry").await;
-    member.terminate().await;
-    assert!(!member.output().contains("failed to start"));
+    assert!(!member.terminate().await.log.contains("failed to start"));
 
     member.flags(&["--heartbeat-interval=2", "--election-timeout=10"]);
     expect_refusal(member, &["needs a snapshot from a peer", "refused", "`etcdutl salvage DIR… --output FILE`"]).await;
 
-    std::fs::write(&member.log, "").unwrap();
+    member.clear_log();
     member.flags(&SHORT);
     member.start();
     member.logged("will retry").await;
@@ -119,7 +118,7 @@ async fn faulty_proxy(listener: TcpListener, port: u16) {
 #[tokio::test]
 async fn a_snapshot_that_is_changed_or_cut_in_transit_is_fetched_again() {
     let (mut cluster, follower, others) = damaged("image-transit").await;
-    cluster.kill_all();
+    cluster.crash_all();
     let hidden = cluster.ports.port(6);
     cluster.members[others[0]].start();
     let member = &mut cluster.members[follower];
@@ -127,7 +126,7 @@ async fn a_snapshot_that_is_changed_or_cut_in_transit_is_fetched_again() {
     member.start();
     // Until the proxy runs, the member is not at its listed URL.
     member.logged("the requester does not answer at the peer URLs").await;
-    assert!(!cluster.members[others[0]].output().contains(SENDING));
+    assert!(!crate::records::mark(&cluster.members[others[0]]).await.contains(SENDING));
     let member = &mut cluster.members[follower];
     tokio::spawn(faulty_proxy(TcpListener::bind(("127.0.0.1", member.peer_port)).await.unwrap(), hidden));
     expect_values(member).await;
@@ -191,11 +190,11 @@ async fn a_verified_certificate_suffices_for_a_snapshot_but_not_for_a_rejoin() {
     assert_eq!(repairs(&cluster.members[follower], 2).await, ["wal", "store-from-peer"]);
 
     let member = &mut cluster.members[follower];
-    member.kill();
+    member.crash();
     testkit::damage::wipe(&member.data);
     member.start();
     member.logged("the requester does not answer at the peer URLs").await;
-    member.kill();
+    member.crash();
     member.flags(&[&format!("--listen-peer-urls=https://127.0.0.1:{}", member.peer_port)]);
     member.start();
     expect_voter(&cluster, follower, old).await;
@@ -208,7 +207,7 @@ async fn a_stranger_gets_no_keys_while_a_member_is_down() {
     let leader = cluster.leader().await;
     let follower = cluster.others(leader)[0];
     let from = cluster.id(follower).await;
-    cluster.members[follower].kill();
+    cluster.members[follower].crash();
     let source = &cluster.members[leader];
     let id = source.status().await.unwrap().header.unwrap().cluster_id;
     until("it is disconnected", async || (ask(source, id, from, "1").await == 200).then_some(())).await;
@@ -230,17 +229,17 @@ async fn a_stranger_gets_no_keys_while_a_member_is_down() {
     assert!(answer.status == 403 && answer.text().contains("another process answers"), "{answer:?}");
     assert_eq!(send(source, "POST /quorate/inspect", (id, running), &[], &activity).await.status, 403);
     assert!(own.accept().is_err(), "the URL in a request is never called");
-    assert!(!source.output().contains(SENDING));
 
     let activity = http1::post(source.client_port, "/v3/inspect/activity", "{}").await.json();
     assert_eq!(activity["missing"], serde_json::json!([cluster.members[follower].name]), "a member gets it");
+    assert!(!cluster.members[leader].terminate().await.log.contains(SENDING));
 }
 
 #[tokio::test]
 async fn the_port_of_a_repair_serves_only_its_own_request() {
     let (mut cluster, follower, others) = damaged("image-port").await;
     let id = cluster.members[others[0]].status().await.unwrap().header.unwrap().cluster_id;
-    cluster.kill_all();
+    cluster.crash_all();
     let listener = TcpListener::bind(("127.0.0.1", cluster.members[others[0]].peer_port)).await.unwrap();
     let member = &mut cluster.members[follower];
     member.start();
@@ -287,7 +286,7 @@ async fn only_a_listed_member_that_is_down_gets_a_snapshot() {
     let header = cluster.members[leader].status().await.unwrap().header.unwrap();
     let id = header.cluster_id;
     until("it is connected", async || (ask(&cluster.members[leader], id, from, "1").await == 409).then_some(())).await;
-    cluster.members[follower].kill();
+    cluster.members[follower].crash();
     let source = &cluster.members[leader];
     until("it is disconnected", async || (ask(source, id, from, "1").await == 200).then_some(())).await;
     assert_eq!(ask(source, id ^ 1, from, "1").await, 412);
@@ -312,7 +311,7 @@ mod timed {
     async fn a_peer_that_agrees_and_then_hangs_loses_its_turn() {
         let (mut cluster, follower, others) = damaged("image-turn").await;
         let id = cluster.members[others[0]].status().await.unwrap().header.unwrap().cluster_id;
-        cluster.kill_all();
+        cluster.crash_all();
         cluster.members.iter_mut().for_each(|member| member.flags(&SHORT));
         let listener = TcpListener::bind(("127.0.0.1", cluster.members[others[0]].peer_port)).await.unwrap();
         cluster.members[follower].start();
@@ -334,7 +333,7 @@ mod with_etcd {
         let mut cluster = Cluster::plan_of("image-etcd", programs, &testkit::ELECTIONS);
         cluster.start_all();
         fill(&cluster).await;
-        cluster.members[1].kill();
+        cluster.members[1].crash();
         let member = &mut cluster.members[0];
         member.terminate().await;
         flip(member, Log::WriteAhead, 10);

@@ -13,7 +13,7 @@ async fn a_follower_repairs_each_log_from_the_other_and_keeps_its_id() {
     let id = cluster.id(follower).await;
     for (log, count) in [(Log::Revisions, 1), (Log::WriteAhead, 2)] {
         let member = &mut cluster.members[follower];
-        member.kill();
+        member.kill_when_durable().await;
         flip(member, log, 10);
         member.start();
         expect_values(member).await;
@@ -34,7 +34,7 @@ async fn a_follower_repairs_each_log_from_the_other_and_keeps_its_id() {
 async fn all_members_are_damaged_at_different_places() {
     let mut cluster = Cluster::start("repair-all", 3, &[]).await;
     fill(&cluster).await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     for (member, (log, key)) in
         cluster.members.iter_mut().zip([(Log::Revisions, 5), (Log::WriteAhead, 10), (Log::Revisions, 15)])
     {
@@ -50,7 +50,7 @@ async fn all_members_are_damaged_at_different_places() {
     }
 
     // A repair also precedes a forced new cluster.
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     flip(&cluster.members[0], Log::WriteAhead, 20);
     cluster.members[0].flags(&["--force-new-cluster"]);
     cluster.members[0].start();
@@ -73,7 +73,7 @@ mod timed {
         let member = &mut cluster.members[follower];
         let (wal, unmounted) = (member.data.with_extension("wal"), member.data.with_extension("unmounted"));
         for (volume, count) in [(member.data.clone(), 1), (wal.clone(), 2)] {
-            member.kill();
+            member.kill_when_durable().await;
             damage::copy(&wal, &unmounted);
             damage::wipe(&volume);
             member.start();

@@ -28,9 +28,9 @@ async fn six_cases(title: &str, is_killed: bool) {
     let (id, intact) = (cluster.id(0).await, cluster.directory.join("intact"));
     let member = &mut cluster.members[0];
     if is_killed {
-        member.kill()
+        member.kill_when_durable().await;
     } else {
-        member.terminate().await
+        member.terminate().await;
     }
     damage::copy(&member.data, &intact);
     for log in [Log::Revisions, Log::WriteAhead] {
@@ -42,19 +42,21 @@ async fn six_cases(title: &str, is_killed: bool) {
                 expect_refusal(member, &["start it once with --force-new-cluster", "are lost"]).await;
                 member.flags(&["--force-new-cluster"]);
             }
+            // After a kill, a store that is cut looks like one that was not synced.
+            let is_torn = is_killed && log == Log::Revisions && kind != Harm::Empty;
             // The second start opens what the first has written.
             for _ in 0..2 {
                 member.start();
                 expect_values(member).await;
                 assert_eq!(member.status().await.unwrap().header.unwrap().member_id, id);
-                member.kill();
+                if is_torn {
+                    member.logged("the end of the revision log was torn").await;
+                }
+                member.crash();
                 member.flags(&["--force-new-cluster=false"]);
             }
-            // After a kill, a store that is cut looks like one that was not synced.
-            let is_torn = is_killed && log == Log::Revisions && kind != Harm::Empty;
             let record = std::fs::read_to_string(member.data.join("member/repairs")).unwrap_or_default();
             assert_eq!(record.lines().count(), usize::from(!is_torn), "{record}");
-            assert!(!is_torn || member.output().contains("the end of the revision log was torn"));
         }
     }
 }
@@ -140,7 +142,7 @@ async fn a_repair_is_reported_for_a_day_across_restarts() {
     testkit::in_time("a notification", systemd.recv(&mut received)).await.unwrap();
     assert_eq!(&received, b"EXTEND_TIMEOUT_USEC=");
     expect_values(member).await;
-    member.kill();
+    member.crash();
     member.start();
     expect_values(member).await;
 

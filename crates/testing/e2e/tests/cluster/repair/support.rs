@@ -1,9 +1,9 @@
 //! Writes known values, damages them, and checks the result of the next start.
 
-use crate::records::records;
+use crate::records::{first_records, mark, records};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use testkit::damage::{self, Log};
-use testkit::{Cluster, Member, command, ours, until};
+use testkit::{Cluster, Member, Stopped, command, ours, until};
 
 pub const KEYS: usize = 30;
 
@@ -11,20 +11,14 @@ fn value(number: usize) -> String {
     format!("value {number:03};").repeat(100)
 }
 
-/// Writes [`KEYS`] keys, and waits until they are in the revision log of each member of Quorate.
+/// Writes [`KEYS`] keys, and waits until they are durable on each member.
 pub async fn fill(cluster: &Cluster) {
     let client = cluster.members[cluster.leader().await].client();
     for number in 0..KEYS {
         let put = PutRequest { key: format!("k{number:03}").into(), value: value(number).into(), ..Default::default() };
         client.put(put).await.expect("a put");
     }
-    for member in cluster.members.iter().filter(|member| member.program == testkit::our_program()) {
-        until("the revision log has the last value", async || {
-            let bytes = std::fs::read(damage::segments(&member.data, Log::Revisions).pop()?).ok()?;
-            String::from_utf8_lossy(&bytes).contains(&value(KEYS - 1)).then_some(())
-        })
-        .await;
-    }
+    cluster.wait_until_durable().await;
 }
 
 /// Flips a bit in the value of one key.
@@ -47,24 +41,23 @@ pub async fn expect_values(member: &mut Member) {
 
 /// Waits until its log has at least `count` repairs. Returns the kinds of all of them.
 pub async fn repairs(member: &Member, count: usize) -> Vec<String> {
-    let records = until(&format!("{} logs {count} repairs", member.name), async || {
-        let records = records(member, "repaired the data of this member; its disk may be failing");
-        (records.len() >= count).then_some(records)
-    })
-    .await;
+    const REPAIRED: &str = "repaired the data of this member; its disk may be failing";
+    first_records(member, REPAIRED, count).await;
+    let records = records(&mark(member).await, REPAIRED);
     records.iter().map(|record| record["kind"].as_str().expect("a kind").to_owned()).collect()
 }
 
 /// Starts the member, and expects a refusal with these texts that leaves all segments in place.
-pub async fn expect_refusal(member: &mut Member, texts: &[&str]) {
+pub async fn expect_refusal(member: &mut Member, texts: &[&str]) -> Stopped {
     let logs = |member: &Member| [Log::WriteAhead, Log::Revisions].map(|log| damage::segments(&member.data, log));
     let before = logs(member);
     member.start();
-    assert_eq!(member.ended().await.code(), Some(1));
-    let output = member.output();
-    let line = output.lines().rfind(|line| !line.starts_with('{')).expect("a plain line");
+    let stopped = member.ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    let line = stopped.log.lines().rfind(|line| !line.starts_with('{')).expect("a plain line");
     assert!(texts.iter().all(|text| line.contains(text)), "expected {texts:?} in {line}");
     assert_eq!(logs(member), before);
+    stopped
 }
 
 pub fn doctor(member: &Member) -> String {

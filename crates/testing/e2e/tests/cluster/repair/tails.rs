@@ -2,7 +2,7 @@
 
 use super::support::{doctor, expect_refusal, expect_values, fill};
 use crate::SHORT;
-use crate::records::records;
+use crate::records::{mark, records};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use testkit::damage::{self, Log};
@@ -19,7 +19,7 @@ async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::start(title, 3, &[&SHORT[..], flags].concat()).await;
     cluster.make_leader(0).await;
     fill(&cluster).await;
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     let image = cluster.directory.join("image");
     cluster.members[1].pause();
     damage::copy(&cluster.members[1].data, &image);
@@ -27,7 +27,7 @@ async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
     cluster.make_leader(0).await;
     let put = PutRequest { key: "last".into(), value: "last".repeat(1000).into(), ..Default::default() };
     cluster.members[0].client().put(put).await.expect("a put");
-    cluster.kill_all();
+    cluster.crash_all();
     let data = &cluster.members[1].data;
     damage::tear(data, "last".repeat(1000).as_bytes());
     damage::copy(&image.join("member/store"), &data.join("member/store"));
@@ -50,7 +50,7 @@ async fn a_damaged_last_entry_is_kept_although_the_intact_member_starts_late() {
     let mut cluster = crash_with_damage("tail-kept", &[]).await;
     cluster.members[1].start();
     cluster.members[1].logged("the write-ahead log may have lost its end").await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     (1..3).for_each(|number| cluster.members[number].start());
     // The two would have elected a leader before they complain that there is none.
     cluster.members[2].logged("no leader").await;
@@ -69,12 +69,12 @@ async fn a_member_reports_what_may_be_lost_when_it_stops_waiting() {
     assert!(!has_last(&cluster.members[2]).await);
     let member = &mut cluster.members[1];
     member.logged("acknowledged writes may be lost").await;
-    assert!(member.output().contains("\"after-index\":"));
+    member.logged("\"after-index\":").await;
     until("the loss is recorded", async || member.data.join("member/possible-loss").exists().then_some(())).await;
     for _ in 0..2 {
         let metrics = until("metrics", async || http1::try_get(member.client_port, "/metrics").await.ok()).await;
         assert!(metrics.text().contains("quorate_recorded_repairs{kind=\"possible-loss\"} 1"));
-        member.kill();
+        member.crash();
         member.start();
     }
     has_last(member).await;
@@ -102,7 +102,7 @@ async fn a_member_that_returns_after_the_wait_keeps_the_last_copy() {
     member.start();
     assert!(!has_last(member).await);
     member.logged(KEPT).await;
-    let file = data.join(records(member, KEPT).last().expect("a line")["file"].as_str().expect("a path"));
+    let file = data.join(records(&mark(member).await, KEPT).last().expect("a line")["file"].as_str().expect("a path"));
     until("space is set aside again", async || data.join("member/reserve").exists().then_some(())).await;
     member.terminate().await;
     member.start();
@@ -125,7 +125,7 @@ async fn a_member_that_returns_after_the_wait_keeps_the_last_copy() {
 async fn a_power_failure_that_tears_every_log_delays_nothing() {
     let mut cluster = Cluster::start("tail-all", 3, &[&SHORT[..], &["--torn-tail-timeout=1h"]].concat()).await;
     fill(&cluster).await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     for member in &cluster.members {
         // A later sector of an unsynced write has reached the disk without the first one.
         let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
@@ -143,13 +143,7 @@ async fn a_power_failure_that_tears_every_log_delays_nothing() {
 async fn killed(title: &str, flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::start(title, 1, flags).await;
     fill(&cluster).await;
-    let member = &mut cluster.members[0];
-    let applied = member.status().await.expect("a status").raft_applied_index;
-    let recorded = || {
-        Some(u64::from_le_bytes(*std::fs::read(member.data.join("member/progress")).ok()?.get(16..)?.first_chunk()?))
-    };
-    until("the last write is recorded", async || (recorded() >= Some(applied)).then_some(())).await;
-    member.kill();
+    cluster.kill_all_when_durable().await;
     cluster
 }
 
@@ -201,8 +195,10 @@ async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_file
     let warnings = String::from_utf8_lossy(&export.stderr);
     assert!(export.status.success() && warnings.contains("may lack acknowledged writes"), "{warnings}");
     assert!(!exported.join("member/progress").exists());
-    expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster", section]).await;
-    assert!(!member.output().contains("A damaged log"));
+    let stopped =
+        expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster", section])
+            .await;
+    assert!(!stopped.log.contains("A damaged log"));
     for flag in ["--force-new-cluster", "--force-new-cluster=false"] {
         member.flags(&[flag]);
         member.start();
@@ -220,14 +216,15 @@ async fn a_single_member_only_warns_if_either_run_does_not_sync() {
         let (member, intact) = (&mut cluster.members[0], cluster.directory.join("intact"));
         damage::copy(&member.data, &intact);
         member.flags(&[second]);
+        let mut log = String::new();
         for (harm, keys) in [(delete_both_logs as fn(&Member), 0), (cut_both_logs, 15)] {
             damage::copy(&intact, &member.data);
             harm(member);
             member.start();
             assert_eq!(count_keys(member).await, keys);
-            member.terminate().await;
+            log = member.terminate().await.log;
         }
-        assert_eq!(records(member, LOST).len(), 2);
+        assert_eq!(records(&log, LOST).len(), 2);
         expect_salvage_to_report_a_loss(&cluster);
     }
 }
@@ -244,7 +241,7 @@ async fn a_salvage_reports_a_cut_between_two_frames_after_a_start() {
     damage::cut(&file, frame_ends(&bytes).last().expect("a header") as u64);
     member.start();
     assert_eq!(count_keys(member).await, 15);
-    member.kill();
-    assert!(!member.output().contains("the end of the write-ahead log was torn"));
+    assert!(!mark(member).await.contains("the end of the write-ahead log was torn"));
+    member.crash();
     expect_salvage_to_report_a_loss(&cluster);
 }

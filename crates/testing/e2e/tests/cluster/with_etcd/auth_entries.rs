@@ -67,7 +67,7 @@ async fn auth_entries_that_change_no_users_crash_no_member() {
         assert_eq!(code_of(&grpc::channel(&cluster.members[0]), path::PUT, put).await, Code::Ok);
         cluster.wait_until_consistent().await;
         // A restart replays the entries from the log.
-        cluster.members[0].kill();
+        cluster.members[0].crash();
         cluster.members[0].start();
         cluster.leader().await;
         cluster.wait_until_consistent().await;

@@ -108,8 +108,9 @@ async fn a_learner_refuses_most_calls() {
     let remove = MemberRemoveRequest { id };
     let _: MemberRemoveResponse =
         grpc::unary(&voter, path::MEMBER_REMOVE, remove).await.expect("the learner is removed");
-    assert_eq!(cluster.members[1].ended().await.code(), Some(0));
-    assert!(cluster.members[1].output().contains("permanently removed from the cluster"));
+    let stopped = cluster.members[1].ended().await;
+    assert_eq!(stopped.status.code(), Some(0));
+    assert!(stopped.log.contains("permanently removed from the cluster"));
 
     let real = with_learner("learner-real", testkit::etcd_3_5("etcd")).await;
     // The message is the same. Its code was Unavailable before 3.6.

@@ -3,11 +3,11 @@
 use crate::migration::{HELD, await_version, cluster_version, etcdctl};
 use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use testkit::load::Load;
-use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, until};
+use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program};
 
 async fn switch(cluster: &mut Cluster, number: usize) {
     cluster.make_leader((number + 1) % 3).await;
-    cluster.members[number].kill();
+    cluster.members[number].crash();
     cluster.members[number].program = our_program();
     cluster.start_all();
     cluster.leader().await;
@@ -38,11 +38,11 @@ async fn a_version_of_3_5_is_held_until_the_migration_is_finished() {
         switch(&mut cluster, number).await;
     }
 
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     let leader = &cluster.members[cluster.leader().await];
     etcdctl(leader, "migration status", 0, &["return to etcd 3.5"]).await;
-    until("the leader logs it", async || leader.output().contains(HELD).then_some(())).await;
+    leader.logged(HELD).await;
     assert_eq!(cluster_version(leader).await, "3.5.0");
     etcdctl(leader, "migration finish", 0, &[]).await;
     await_version(&cluster, "3.7.0").await;
@@ -72,5 +72,7 @@ async fn status_tells_etcd_3_7_from_quorate_under_load() {
         tokio::join!(etcdctl(&cluster.members[0], "migration status", 0, &fragments), compact_all(&cluster));
     }
     load.stop().await;
-    assert!(cluster.members.iter().all(|member| !member.output().contains("member list of a peer differs")));
+    for member in cluster.members.iter_mut().filter(|member| member.program == our_program()) {
+        assert!(!member.terminate().await.log.contains("member list of a peer differs"));
+    }
 }

@@ -166,7 +166,7 @@ async fn three(title: &str, ours: usize) {
         load.wait_for_writes(20).await;
         let lost = &mut cluster.members[leader];
         if leader < ours {
-            lost.kill()
+            lost.crash()
         } else {
             lost.pause()
         }
@@ -188,7 +188,7 @@ async fn three(title: &str, ours: usize) {
         agree_at(&clients, &[0, checked[2] + 1, (checked[2] + now) / 2, now]).await;
     }
     // All data survives a restart of all members.
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     cluster.wait_until_consistent().await;
@@ -216,7 +216,7 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
     }
     cluster.start_all();
     cluster.make_leader(from).await;
-    cluster.members[to].kill();
+    cluster.members[to].crash();
     let client = cluster.members[from].client();
     for number in 0..300 {
         client.put(put(format!("key{}", number % 40), format!("value{number}"), 0)).await.expect("a put");
@@ -224,7 +224,7 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
     one_of_each(&client, "before", 33).await;
     // etcd keeps 5000 entries in memory for slow followers, regardless of flags. After a restart it has only those
     // since its last snapshot.
-    cluster.kill_all();
+    cluster.crash_all();
     for member in cluster.others(to) {
         cluster.members[member].start();
     }
@@ -289,8 +289,7 @@ async fn downgrade(title: &str, real: PathBuf) {
     assert_eq!(enabled().await, "true");
     if minor < 6 {
         // Members of 3.5 would exit on a lower cluster version.
-        let refused = async || cluster.members[0].output().contains("invalid downgrade target").then_some(());
-        testkit::until("the leader refuses", refused).await;
+        cluster.members[0].logged("invalid downgrade target").await;
         wait_for_version(&present).await;
     } else {
         wait_for_version(&target).await;

@@ -160,7 +160,7 @@ async fn sort_option() {
         if side == V3_5 {
             assert_eq!(ask(&cluster, &order).await.expect("3.5.1 accepts it").kvs.len(), 2);
             ask(&cluster, &target).await.expect_err("the member crashes");
-            assert!(!cluster.members[0].ended().await.success());
+            assert!(!cluster.members[0].ended().await.status.success());
             continue;
         }
         for range in [&order, &target] {
@@ -297,7 +297,7 @@ async fn txn_keeps_deleted() {
         let answer = grpc::unary::<_, TxnResponse>(&channel, path::TXN, txn.clone()).await;
         if side != Ours {
             answer.expect_err("the member crashes");
-            assert!(!cluster.members[0].ended().await.success(), "{side:?}");
+            assert!(!cluster.members[0].ended().await.status.success(), "{side:?}");
             continue;
         }
         answer.expect("a response");
@@ -405,14 +405,14 @@ async fn alarm_kind() {
         let answer = grpc::unary::<_, AlarmResponse>(&channel, path::ALARM, alarm(1, 9)).await;
         if side == V3_5 {
             answer.expect_err("the member crashes");
-            assert!(!cluster.members[0].ended().await.success());
+            assert!(!cluster.members[0].ended().await.status.success());
             continue;
         }
         let raised = [AlarmMember { member_id: 5, alarm: 9 }];
         assert_eq!(answer.expect("a response").alarms, raised, "{side:?}");
         // An unknown alarm blocks nothing, survives a restart, and can be disarmed.
         put(&cluster.client(), "key", 0).await;
-        cluster.kill_all();
+        cluster.crash_all();
         cluster.start_all();
         cluster.leader().await;
         let channel = grpc::channel(&cluster.members[0]);

@@ -25,7 +25,7 @@ async fn requests_are_refused_until_the_last_member_of_3_5_is_replaced() {
 
     // A restart does not hide the member of 3.5 while it is down.
     cluster.make_leader(2).await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     restart(&mut cluster, 1).await;
     assert!(is_refused(port).await);
 
@@ -37,7 +37,7 @@ async fn requests_are_refused_until_the_last_member_of_3_5_is_replaced() {
     assert_eq!(cluster_version(&cluster.members[1]).await, "3.5.0");
 
     // Neither does a Quorate member that is down count as one of 3.5.
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     succeed(port, "PUT /b").await;
     restart(&mut cluster, 1).await;
     succeed(port, "PUT /c").await;
@@ -60,7 +60,7 @@ async fn requests_are_refused_again_when_a_member_of_3_5_joins() {
 }
 
 async fn restart(cluster: &mut Cluster, number: usize) {
-    cluster.members[number].kill();
+    cluster.members[number].crash();
     cluster.members[number].start();
     cluster.leader().await;
 }

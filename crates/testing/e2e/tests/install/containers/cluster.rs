@@ -20,8 +20,8 @@ use std::process::Output;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::Log;
 use testkit::command::succeed;
-use testkit::{Process, log};
 
 /// The pod garbage collector is omitted, because it would delete the pods of a node that is not registered.
 const CONTROLLERS: &str = "serviceaccount,statefulset,job,garbagecollector,pvc-protection,disruption";
@@ -72,9 +72,10 @@ impl Cluster<'_> {
     pub fn helm(&self, arguments: &[&str]) -> bool {
         let (mut helm, output) = (self.control_plane.client("helm"), self.image.path(&unique_name()));
         helm.args(["--namespace", self.namespace]).args(arguments);
-        let status = Process::spawn_logged(&mut helm, &output).unwrap().wait_for(STEP_TIMEOUT);
-        eprintln!("--- helm {}\n{}", arguments.join(" "), log::read(&output));
-        status.expect("Helm exits in time").success()
+        let log = Log::new(output).with_timeout(STEP_TIMEOUT);
+        let stopped = log.wait_for_exit(&mut log.spawn(&mut helm).unwrap());
+        eprintln!("--- helm {}\n{}", arguments.join(" "), stopped.log);
+        stopped.status.success()
     }
 
     /// Creates or changes an object.

@@ -8,7 +8,6 @@ use std::fs::{self, Permissions};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use testkit::poll;
 
 /// The cluster's domain. It is not the usual `cluster.local`, on which no manifest may depend.
 const DOMAIN: &str = "cluster.test";
@@ -30,9 +29,8 @@ impl Dns {
         dnsmasq.args(["--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--local=/#/"]);
         dnsmasq.args(["--log-queries", "--log-facility=-"]).arg(format!("--addn-hosts={}", file.display()));
         let dnsmasq = Daemon::start(&mut dnsmasq, &file.with_extension("log"));
-        let dns = Dns { dnsmasq, file: file.to_owned(), records: Records::new() };
-        poll(|| dns.loads(), |loads| *loads > 0);
-        dns
+        dnsmasq.log.block_until(&format!("read {}", file.display()));
+        Dns { dnsmasq, file: file.to_owned(), records: Records::new() }
     }
 
     /// Adds or replaces a record.
@@ -50,18 +48,14 @@ impl Dns {
         self.records = records;
         let lines = self.records.iter().map(|(name, address)| format!("{address} {name}\n"));
         fs::write(&self.file, lines.collect::<String>()).unwrap();
-        let before = self.loads();
+        let log = self.dnsmasq.log.rest();
         self.dnsmasq.process.signal(Signal::HUP);
-        poll(|| self.loads(), |loads| *loads > before);
+        log.block_until(&format!("read {}", self.file.display()));
     }
 
     /// Waits until the server has answered that a name does not exist.
     pub fn await_miss(&self, name: &str) {
-        poll(|| self.dnsmasq.log().contains(&format!(" {name} is NXDOMAIN")), |is_logged| *is_logged);
-    }
-
-    fn loads(&self) -> usize {
-        self.dnsmasq.log().matches(&format!("read {}", self.file.display())).count()
+        self.dnsmasq.log.block_until(&format!(" {name} is NXDOMAIN"));
     }
 }
 

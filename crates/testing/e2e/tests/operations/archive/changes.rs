@@ -137,8 +137,8 @@ mod timed {
             testkit::assert_in_time("archiving a write", start.elapsed(), Duration::from_secs(5));
         }
         let expected = keys_at(&client, revision).await;
-        archiver.process.kill();
-        cluster.kill_all();
+        archiver.process.crash();
+        cluster.crash_all();
         load.stop().await;
         assert_eq!(archive.restore(&format!("--rev {revision}")).await.keys, expected);
     }

@@ -141,11 +141,11 @@ async fn write(cluster: &mut Cluster, archive: &Archive, random: &mut Rng, revis
                 leader = follower;
             }
             3 => {
-                archiver.process.kill();
+                archiver.process.crash();
                 archiver.process.start();
             }
             4 if kills => {
-                cluster.members[follower].kill();
+                cluster.members[follower].crash();
                 cluster.members[follower].start();
                 leader = cluster.leader().await;
             }
@@ -172,7 +172,7 @@ async fn compare(program: PathBuf, count: usize, is_3_5_1: bool, restorers: &[[P
     cluster.start_all();
     // etcd 3.5.1 can lose a write when it is killed, and its hash differs.
     let history = write(&mut cluster, &archive, &mut random, 250.max(count as i64 * 3 / 2), !is_3_5_1).await;
-    cluster.kill_all();
+    cluster.crash_all();
     assert_eq!(archive.verify().await > 0, !is_3_5_1);
 
     let ranges = archive.ranges().await;

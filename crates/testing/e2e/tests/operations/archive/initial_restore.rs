@@ -49,15 +49,16 @@ fn block_record(own: &Archive) -> String {
 }
 
 fn wipe(member: &mut Member) {
-    member.kill();
+    member.crash();
     fs::remove_dir_all(&member.data).unwrap();
-    fs::remove_file(&member.log).unwrap();
+    member.clear_log();
 }
 
 async fn expect_refusal(member: &mut Member, reason: &str) {
     member.start();
-    assert!(!member.ended().await.success());
-    assert!(member.log_tail(3).contains(reason), "{}", member.output());
+    let stopped = member.ended().await;
+    assert!(!stopped.status.success());
+    assert!(stopped.tail(3).contains(reason), "{}", stopped.log);
     assert!(!member.data.join("member").exists());
 }
 
@@ -77,7 +78,7 @@ async fn neither_restarts_nor_lost_data_repeat_a_restore() {
 
     // The first member returns empty while the others are down.
     wipe(&mut cluster.members[0]);
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.members[0].start();
     cluster.members[0].logged(WAITING).await;
     cluster.start_all();
@@ -123,7 +124,7 @@ async fn an_interrupted_restore_continues() {
     let record = block_record(&own);
     cluster.start_all();
     cluster.members[0].logged(BLOCKED).await;
-    cluster.kill_all();
+    cluster.crash_all();
     fs::remove_dir(record).unwrap();
     fs::remove_dir_all(&source.location).unwrap();
     cluster.start_all();
@@ -148,18 +149,18 @@ async fn no_member_serves_until_all_vote() {
     cluster.start_all();
     expect_closed(&cluster, 0, BLOCKED).await;
 
-    cluster.members[1..].iter_mut().for_each(Member::kill);
+    cluster.members[1..].iter_mut().for_each(Member::crash);
     fs::remove_dir(record).unwrap();
     expect_closed(&cluster, 0, AWAITS_VOTERS).await;
 
-    cluster.members[0].kill();
-    fs::remove_file(&cluster.members[0].log).unwrap();
+    cluster.members[0].crash();
+    cluster.members[0].clear_log();
     cluster.members[..2].iter_mut().for_each(Member::start);
     expect_closed(&cluster, 0, "promoted a learner").await;
     expect_closed(&cluster, 1, AWAITS_VOTERS).await;
 
     // The kill drops the requests that wait at the client ports.
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     expect_value(&cluster, "newest").await;
 }
@@ -172,9 +173,9 @@ async fn a_later_change_of_the_size_delays_no_start() {
     expect_value(&cluster, "newest").await;
     let (client, id, url) = (cluster.members[0].client(), cluster.id(1).await, cluster.members[1].peer_url());
     until("the member is removed", async || client.member_remove(id).await.ok()).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     client.member_add_as_learner(vec![url]).await.unwrap();
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     cluster.members[0].start();
     until("it serves", async || client.kv().put("key", "later").await.ok()).await;
 }

@@ -37,7 +37,7 @@ async fn keys_come_back_from_an_archive_after_a_compaction() {
     archived("revert /app/a --rev 2 --yes").await.expect(0, &["Reverted 1 key"]);
     assert_eq!(values(&client).await[0], "/app/a=first");
 
-    cluster.kill_all();
+    cluster.crash_all();
     archived("history /app/a")
         .await
         .expect(0, &["TIME", "first", "good", "deleted", "bad", "The archive ends at revision 7"]);

@@ -86,7 +86,7 @@ async fn a_stop_fails_if_no_snapshot_could_be_taken() {
     put(&client, "lost", "").await;
     assert_eq!(archiver.metric("restorable_revision").await, 0.0);
     archiver.process.signal(rustix::process::Signal::TERM);
-    assert_eq!(archiver.process.ended().await.code(), Some(1));
+    assert_eq!(archiver.process.ended().await.status.code(), Some(1));
 }
 
 #[tokio::test]

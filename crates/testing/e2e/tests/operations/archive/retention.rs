@@ -54,13 +54,14 @@ async fn retention_keeps_the_highest_revision_when_an_empty_cluster_has_the_same
     put(&client, "a", "valuable").await;
     let expected = keys_at(&client, put_stored(&client, &archiver, "b", "valuable").await).await;
     let timeline = archiver.logged("began a timeline").await["timeline"].clone();
-    cluster.kill_all();
+    cluster.crash_all();
     testkit::damage::wipe(&cluster.members[0].data);
     cluster.start_all();
     archiver.reaches("snapshots_total", 2.0).await;
     // The removal of a later timeline shows that retention has passed the first one.
-    archiver.stop().await;
-    let later = archiver.logged("began a timeline").await["timeline"].clone();
+    let log = archiver.stop().await.log;
+    let last = log.lines().rfind(|line| line.contains("began a timeline")).expect("a timeline");
+    let later = serde_json::from_str::<serde_json::Value>(last).expect("a record")["timeline"].clone();
     archiver.process.start();
     let is_removed = async || archive.ranges().await.iter().all(|range| range["timeline"] != later).then_some(());
     until("the later timeline is removed", is_removed).await;
@@ -89,7 +90,7 @@ async fn a_stop_fails_if_the_snapshot_has_vanished() {
     std::fs::remove_file(&archive.objects("-snapshot-")[0]).expect("the file exists");
     let revision = put(&client, "k", "v").await;
     archiver.process.signal(rustix::process::Signal::TERM);
-    match archiver.process.ended().await.code() {
+    match archiver.process.ended().await.status.code() {
         // Retention may have noticed it in time for a new snapshot.
         Some(0) => drop(archive.expect("", &client, revision).await),
         code => assert_eq!(code, Some(1)),
@@ -118,7 +119,7 @@ async fn fill(archive: &Archive, cluster: &Cluster, flags: &str) -> Vec<PathBuf>
 async fn twin(program: PathBuf) {
     let ((mut cluster, _), archive) = (single(program).await, Archive::new());
     let kept = fill(&archive, &cluster, "--retain forever").await;
-    cluster.kill_all();
+    cluster.crash_all();
     testkit::damage::wipe(&cluster.members[0].data);
     cluster.start_all();
     cluster.leader().await;
@@ -151,7 +152,7 @@ async fn a_cluster_with_the_same_id_keeps_its_backup_until_that_is_pruned() {
 async fn a_copy_of_the_data_directory_does_not_shorten_the_backup_of_its_original() {
     let ((mut cluster, _), archive) = (single(our_program()).await, Archive::new());
     let kept = fill(&archive, &cluster, "--retain forever").await;
-    cluster.kill_all();
+    cluster.kill_all_when_durable().await;
     let mut copy = Cluster::plan("archive-copy", 1, &[]);
     std::fs::create_dir_all(&copy.members[0].data).expect("a directory");
     testkit::command::copy(&cluster.members[0].data.join("member"), &copy.members[0].data);
@@ -168,7 +169,7 @@ async fn forgotten_flag(program: PathBuf, recorded: &str) {
     for record in archive.objects("record-").into_iter().filter(|_| recorded == "unknown") {
         std::fs::remove_file(record).expect("the file exists");
     }
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     let mut archiver = archive.start(&endpoints(&cluster), FAST).await;
@@ -249,10 +250,10 @@ mod privileged {
         disk.fill();
         let last = put(&client, "k", "last").await;
         first.logged("the store has failed").await;
-        first.process.kill();
+        first.process.crash();
         second.process.start();
         second.stored(last).await;
-        second.process.kill();
+        second.process.crash();
         archive.expect("", &client, last).await;
     }
 }

@@ -160,7 +160,7 @@ impl Archive {
     /// Replaces the data of a single member with `etcdutl snapshot restore`, and starts it. The cluster keeps its id.
     pub async fn replace(&self, cluster: &mut Cluster, line: &str) {
         let member = &mut cluster.members[0];
-        member.kill();
+        member.crash();
         let _ = std::fs::remove_dir_all(&member.data);
         let names = ["--name", "--data-dir", "--initial-advertise-peer-urls", "--initial-cluster"];
         let is_shared = |pair: &&[String]| names.contains(&&*pair[0]) || pair[0] == "--initial-cluster-token";
@@ -196,7 +196,7 @@ impl Gateway {
     /// Stops the archiver during `work`. Its connection ends, because the kernel would otherwise buffer the events.
     pub async fn interrupt<T>(&mut self, archiver: &Archiver, work: impl Future<Output = T>) -> T {
         archiver.process.pause();
-        self.0.kill();
+        self.0.crash();
         let result = work.await;
         self.0.start();
         archiver.process.signal(Signal::CONT);

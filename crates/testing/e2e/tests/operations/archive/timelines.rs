@@ -16,7 +16,7 @@ async fn two_archivers_share_a_location() {
             first.stored(put_stored(&client, &second, "k0", "v").await).await;
             let overlaps = async || (archive.list().await["gaps"] == serde_json::json!([])).then_some(());
             testkit::until("the timelines overlap", overlaps).await;
-            first.process.kill();
+            first.process.crash();
             continue;
         }
         put_stored(&client, &second, &format!("k{}", number % 5), "v").await;
@@ -142,7 +142,7 @@ async fn an_equal_change_does_not_hide_that_two_histories_differ() {
             archiver.reaches("restorable_timestamp_seconds", now() + 2.1).await;
         }
         archiver.stop().await;
-        cluster.kill_all();
+        cluster.crash_all();
         testkit::damage::wipe(&cluster.members[0].data);
         cluster.start_all();
         cluster.leader().await;
@@ -164,7 +164,8 @@ async fn a_compaction_past_the_archiver_leaves_a_reported_gap() {
     };
     let (time, after) = gateway.interrupt(&archiver, write).await;
     archiver.stored(after).await;
-    assert!(text(&archiver.logged("began a timeline").await["reason"]).contains("compact"));
+    let second = archiver.process.log.lines("began a timeline", 2).await.remove(1);
+    assert!(text(&serde_json::from_str::<serde_json::Value>(&second).expect("a record")["reason"]).contains("compact"));
     assert_eq!(archive.list().await["gaps"].as_array().expect("a list").len(), 1);
     archive.etcdutl("list").await.expect(0, &["Gap: "]);
     for target in [format!("--time {time}"), format!("--rev {}", before + 1)] {

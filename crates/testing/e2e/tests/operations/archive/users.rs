@@ -37,8 +37,7 @@ async fn a_change_of_users_is_archived_over_tls() {
     client.user_change_password("guest", "changed").await.expect("a change");
     archiver.reaches("snapshots_total", 2.0).await;
     let after = put_stored(&client, &archiver, "k", "after").await;
-    archiver.stop().await;
-    assert!(!archiver.process.output().contains("secret"));
+    assert!(!archiver.stop().await.log.contains("secret"));
     assert!(archive.verify().await > 0);
 
     for (revision, password) in [(before, "secret"), (after, "changed")] {
@@ -74,7 +73,7 @@ async fn a_write_never_returns_with_a_user_that_was_deleted_before_it_without_a_
     let mut archiver = archive.start(&endpoints(&cluster), "--interval 1s").await;
     client.user_delete("gone").await.expect("a deletion");
     let revision = put_stored(&client, &archiver, "k", "v").await;
-    archiver.process.kill();
+    archiver.process.crash();
     let Restored { metadata, report, .. } = archive.expect("", &client, revision).await;
     assert_eq!(
         metadata.auth.user("gone").is_some(),

@@ -82,7 +82,7 @@ async fn back_up_and_restore(mut cluster: Cluster, page: &Page, save: &str) -> C
 /// Restores `backup.db`, which has the key `before` and lacks `after`. `last` is the last revision of the old cluster.
 /// `token` takes the place of the random one.
 async fn restore_all(cluster: &mut Cluster, page: &Page, token: Option<&str>, last: i64) {
-    cluster.kill_all();
+    cluster.crash_all();
     let [_, compute, restore] = &page.commands("Restore by hand")[..] else { panic!("three blocks") };
     let earliest = clock_revision();
     let values = page.run(compute).await;
@@ -125,9 +125,9 @@ async fn a_lost_majority_is_replaced_by_the_newest_member() {
     cluster.wait_until_consistent().await;
     // The member that continues is a follower.
     cluster.make_leader(1).await;
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     put(&cluster.client_of(&[0, 1]), "last").await;
-    cluster.kill_all();
+    cluster.crash_all();
 
     let [find] = &page.inline("The majority is lost", "etcdutl compare")[..] else { panic!("one command of etcdutl") };
     let dirs = [2, 0].map(|number: usize| cluster.members[number].data.display().to_string());
@@ -137,7 +137,7 @@ async fn a_lost_majority_is_replaced_by_the_newest_member() {
     cluster.members[0].flags(&["--force-new-cluster"]);
     cluster.members[0].start();
     cluster.leader().await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     cluster.members[0].arguments.pop();
     cluster.members[0].start();
     cluster.leader().await;

@@ -23,12 +23,13 @@ async fn replace_lost(page: Page, mut cluster: Cluster, scheme: &str) {
     put(&cluster.client(), "before").await;
     // The others must know that the member has run.
     cluster.wait_for_membership().await;
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     std::fs::remove_dir_all(&cluster.members[2].data).expect("the data is lost");
     std::fs::create_dir(&cluster.members[2].data).expect("there is another disk");
     cluster.members[2].start();
-    assert_eq!(cluster.members[2].ended().await.code(), Some(1));
-    let output = cluster.members[2].output();
+    let stopped = cluster.members[2].ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    let output = stopped.log;
     assert!(output.lines().next_back().is_some_and(|last| last.contains("has already been bootstrapped")), "{output}");
 
     let [list, replace, start, check] = &page.commands("Replace a member without data")[..] else {
@@ -59,10 +60,7 @@ async fn add_removed(page: Page, mut cluster: Cluster, scheme: &str) {
     let id = cluster.id(2).await;
     testkit::until("the member is removed", async || page.try_run(&format!("etcdctl member remove {id:x}")).await.ok())
         .await;
-    testkit::until("the member logs it", async || {
-        cluster.members[2].output().contains("the member has been permanently removed from the cluster").then_some(())
-    })
-    .await;
+    cluster.members[2].logged("the member has been permanently removed from the cluster").await;
 
     let [aside, add, start, promote, delete] = &page.commands("Add a removed member again")[..] else {
         panic!("five blocks")
@@ -120,10 +118,7 @@ mod privileged {
         let output = there(largest).await;
         assert!(output.lines().any(|line| line.ends_with("/filler")), "{output}");
         disk.free();
-        testkit::until("the member recovers", async || {
-            cluster.members[2].output().contains("disk space is available again").then_some(())
-        })
-        .await;
+        cluster.members[2].logged("disk space is available again").await;
         testkit::until("the error is gone", async || (!page.run(status).await.contains(FULL)).then_some(())).await;
     }
 }
@@ -184,13 +179,10 @@ mod with_tools {
         cluster.make_leader(0).await;
         cluster.members[2].logged("starting an etcd server").await;
         // Its machine restarts with a wrong clock.
-        cluster.members[2].kill();
+        cluster.members[2].crash();
         testkit::clock::set(&clock, 400 * 24 * 60 * 60).expect("the clock is set");
         cluster.members[2].start();
-        testkit::until("the member refuses the others", async || {
-            cluster.members[2].output().contains("expired on").then_some(())
-        })
-        .await;
+        cluster.members[2].logged("expired on").await;
 
         let page = Page::read(&cluster);
         let [compare, check] = &page.commands("A wrong clock")[..] else { panic!("two blocks") };
@@ -205,6 +197,7 @@ mod with_tools {
         assert!(year(&dates[2]) > year(&dates[0]), "{dates:?}");
         testkit::clock::set(&clock, 0).expect("the clock is set");
         all_are_healthy(&page, check, 3).await;
-        assert_eq!(cluster.members[2].output().matches("starting an etcd server").count(), 2, "it was not restarted");
+        let log = cluster.members[2].terminate().await.log;
+        assert_eq!(log.matches("starting an etcd server").count(), 2, "it was not restarted");
     }
 }

@@ -77,10 +77,10 @@ pub fn expect_etcdutl(member: &Member, arguments: &[&str], code: i32, part: &str
 
 /// Starts a member that must exit with an error. Returns its new output.
 pub async fn refused(member: &mut Member) -> String {
-    let before = member.output().len();
     member.start();
-    assert!(!member.ended().await.success());
-    member.output().split_off(before)
+    let stopped = member.ended().await;
+    assert!(!stopped.status.success());
+    stopped.last_run
 }
 
 /// The paths, sizes and times of change of all files below a directory.

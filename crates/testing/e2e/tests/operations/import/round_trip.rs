@@ -12,7 +12,7 @@ async fn killed(mut cluster: Cluster) -> (Cluster, Acknowledged) {
     cluster.leader().await;
     let load = Load::start(&cluster, "load", 4, &[0]);
     load.wait_for_writes(100).await;
-    cluster.kill_all();
+    cluster.crash_all();
     (cluster, load.stop().await)
 }
 

@@ -12,7 +12,7 @@ async fn from_survivors(title: &str, program: PathBuf) {
     lost.leader().await;
     let load = Load::start(&lost, "load", 8, &[0, 1, 2]);
     load.wait_for_writes(500).await;
-    lost.kill_all();
+    lost.crash_all();
     let acknowledged = load.stop().await;
     let left = [lost.members[1].data.clone(), lost.members[2].data.clone()];
     let found = offline::freshest(&left, Some(TIMEOUT)).expect("both can be read");

@@ -23,8 +23,9 @@ async fn out_of_date_files_are_set_aside_without_a_repair() {
     member.start();
     until("it has joined", async || member.client().kv().get("key").await.ok()).await.expect("the key");
     member.logged("are out of date").await;
-    let output = member.output();
-    assert!(!output.contains("repaired the data"), "{output}");
     assert!(member.data.join("member/damaged").is_dir() && !member.data.join("member/repairs").exists());
     diagnosed(&cluster.members[0], "", &[]).await;
+
+    let output = cluster.members[2].terminate().await.log;
+    assert!(!output.contains("repaired the data"), "{output}");
 }

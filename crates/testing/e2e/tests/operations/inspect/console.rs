@@ -19,7 +19,7 @@ async fn the_console_needs_its_flag_and_serves_only_its_own_pages() {
     for answer in [http1::get(port, "/console/").await, http1::ask(port, request("POST", PUT, &[MARKER], OWN)).await] {
         assert!(answer.status == 404 && answer.text().contains("--enable-console"), "{answer:?}");
     }
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     cluster.members[0].flags(&["--enable-console", "--enable-grpc-gateway=false"]);
     cluster.start_all();
     cluster.leader().await;

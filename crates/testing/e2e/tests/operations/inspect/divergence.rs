@@ -45,7 +45,7 @@ async fn switch(cluster: &mut Cluster, members: &[(PathBuf, &[&str])]) {
         if member.is_running() {
             member.terminate().await;
         }
-        std::fs::remove_file(&member.log).expect("it can be removed");
+        member.clear_log();
         member.program.clone_from(program);
         member.flags(&testkit::STABLE);
     }
@@ -65,10 +65,7 @@ async fn start_with_the_first_last(cluster: &mut Cluster) {
 /// The first member agrees with `peers` others after each start: during writes and a compaction, and at the compacted
 /// revision.
 async fn staying_equal(mut cluster: Cluster, peers: usize) {
-    let agrees = async |member: &Member, starts: usize| {
-        until("the peers agree", async || (member.output().matches(EQUAL).count() >= starts * peers).then_some(()))
-            .await
-    };
+    let agrees = async |member: &Member, starts: usize| member.log.lines(EQUAL, starts * peers).await;
     let compact = async |member: &Member, revision: i64| {
         etcdctl(member, &format!("compaction {revision} {PATIENT}")).await.expect(0, &[]);
     };
@@ -85,7 +82,7 @@ async fn staying_equal(mut cluster: Cluster, peers: usize) {
     cluster.members[0].terminate().await;
     cluster.members[0].start();
     agrees(&cluster.members[0], 3).await;
-    assert!(cluster.members.iter().all(|it| !it.output().contains(DIFFER)));
+    assert!(cluster.terminate_all().await.iter().all(|it| !it.log.contains(DIFFER)));
 }
 
 mod with_tools {
@@ -101,7 +98,7 @@ mod with_tools {
 
         // Writes continue. A later start finds the difference again, although the chains have one base by then.
         operator.etcdctl("put b value").await.expect(0, &[]);
-        cluster.kill_all();
+        cluster.crash_all();
         cluster.start_all();
         let finding = operator.finding("diverged", summary).await;
         assert!(finding.contains("aside before you replace it, and keep it"), "{finding}");
@@ -169,8 +166,9 @@ mod with_tools {
         assert!(finding.starts_with("diverged: the members have different keys."), "{finding}");
         assert!(!finding.contains("member replace"), "{finding}");
         operator.follow(&finding, "endpoint hashkv").await;
-        until("both log it", async || cluster.members.iter().all(|it| it.output().contains(DIFFER)).then_some(()))
-            .await;
+        for member in &cluster.members {
+            member.logged(DIFFER).await;
+        }
     }
 
     #[tokio::test]

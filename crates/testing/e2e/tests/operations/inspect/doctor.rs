@@ -23,11 +23,11 @@ async fn losing_members(program: PathBuf) {
         ran.expect(0, &["No findings."]);
     }
 
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     let report = diagnosed(&cluster.members[0], "", &["unreachable: m3 is unreachable"]).await;
     assert_eq!(report["summary"], "m1 is the leader; m3 is unreachable; the next failure stops the cluster");
 
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     let survivor = &cluster.members[0];
     diagnosed(survivor, "", &["no-quorum", "unreachable: m2", "unreachable: m3"]).await;
     let summary = "no leader; m2 and m3 are unreachable";
@@ -45,7 +45,7 @@ async fn losing_members(program: PathBuf) {
         tokio::join!(explained("get a --command-timeout=2s"), explained("endpoint health --command-timeout=2s"));
     assert_eq!(errors, ("Error: context deadline exceeded".to_owned(), "Error: unhealthy cluster".to_owned()));
 
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     etcdctl(&cluster.members[0], "doctor").await.expect(1, &["Error: no member answers at the endpoints"]);
 }
 
@@ -76,7 +76,7 @@ async fn concurrent_scrapes_see_all_links() {
 async fn no_change_of_the_membership_is_advised_without_a_quorum() {
     let mut cluster = start("doctor-even", vec![our_program(); 2], &[]).await;
     cluster.make_leader(1).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     diagnosed(&cluster.members[0], "", &["no-quorum", "unreachable: m2"]).await;
 }
 
@@ -90,8 +90,8 @@ async fn with_users(program: PathBuf) -> serde_json::Value {
     assert!(!report.to_string().contains("m2"), "{report}");
     etcdctl(&cluster.members[0], "doctor --user=root:wrong").await.expect(2, &["authentication failed"]);
 
-    cluster.members[1].kill();
-    cluster.members[2].kill();
+    cluster.members[1].crash();
+    cluster.members[2].crash();
     let is_ours = cluster.members[0].program == our_program();
     let expected = ["no-quorum", "unreachable", "unreachable", "not-examined"];
     let report = diagnosed(&cluster.members[0], ROOT, &expected[..if is_ours { 3 } else { 4 }]).await;
@@ -271,7 +271,7 @@ mod with_tools {
         std::fs::copy(&files.member.certificate, &files.expiring.certificate).expect("a new certificate");
         operator.follow(&finding, "openssl").await.expect(0, &["notAfter"]);
         // A running member reads the dates only once a minute.
-        cluster.kill_all();
+        cluster.crash_all();
         cluster.start_all();
         operator.ended("").await;
     }

@@ -129,7 +129,7 @@ mod with_tools {
         let operators =
             [Style::Password, Style::Variables].map(|style| Operator::at(&cluster.members[0], &files, style));
         let mut restart = |pair| {
-            cluster.members[2].kill();
+            cluster.members[2].crash();
             cluster.members[2].arguments.extend(testkit::certificates::flags("", pair));
             cluster.members[2].start();
         };
@@ -163,7 +163,7 @@ mod with_tools {
         flags.etcdctl("alarm disarm").await.expect(0, &[]);
         let silent = variables.finding("no-answer", &format!("`curl {plain}/health`")).await;
 
-        cluster.members[2].kill();
+        cluster.members[2].crash();
         flags.finding("unreachable", &format!("Enable TLS at {plain} first")).await;
         cluster.members[2].flags(&["--listen-client-urls", &plain]);
         cluster.members[2].start();

@@ -16,7 +16,7 @@ async fn grant(client: &Client, ttl: i64) {
 /// Waits until the log of `member` has a transfer with this reason, and checks the metric and `doctor`.
 async fn expect_transfer(member: &Member, reason: &str) {
     let field = format!(r#""reason":"{reason}""#);
-    until(&format!("the log has {field}"), async || member.output().contains(&field).then_some(())).await;
+    member.logged(&field).await;
     let metrics = http1::get(member.client_port, "/metrics").await.text();
     let series = format!("quorate_leader_transfers_total{{reason=\"{reason}\"}} ");
     assert!(metrics.lines().any(|line| line.strip_prefix(&series).is_some_and(|count| count != "0")), "{metrics}");

@@ -41,7 +41,7 @@ async fn second_bootstrap(title: &str) -> Cluster {
 async fn begin_again(mut cluster: Cluster) -> Cluster {
     // A member that is killed may not have stored that its last entry is committed.
     cluster.members[2].terminate().await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.members[..2].iter().for_each(|member| damage::wipe(&member.data));
     start_without_survivor(&mut cluster).await;
     cluster
@@ -74,7 +74,7 @@ async fn save_both(page: &Page, finding: &str) -> Vec<i64> {
 
 /// Follows the advice that keeps the history of m1 and m2.
 async fn replace_survivor(cluster: &mut Cluster, page: &Page, finding: &str) {
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     damage::wipe(&cluster.members[2].data);
     if finding.contains("alarm disarm") {
         page.run(&format!("unset ETCDCTL_COMMAND_TIMEOUT; {}", advised(finding, "alarm disarm"))).await;
@@ -146,7 +146,7 @@ async fn the_older_history_can_be_kept() {
     let mut cluster = second_bootstrap("doctor-keep-old").await;
     let [.., keep_old] = findings(&cluster.members[0], "", "m3 has an older history").await;
     assert!(keep_old.contains("Stop m1 and m2") && keep_old.contains("Start m3 once"), "{keep_old}");
-    cluster.kill_all();
+    cluster.crash_all();
     let survivor = &mut cluster.members[2];
     survivor.flags(&[advised(&keep_old, "FLAGS").trim_start_matches("etcd FLAGS ")]);
     survivor.start();
@@ -167,7 +167,7 @@ async fn a_fork_after_a_rollback_is_shown_with_its_shared_revision() {
         put(&cluster.members[2].client(), "lost", "").await;
     }
     cluster.members[2].terminate().await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.members[..2].iter().for_each(|member| damage::copy(&image(member), &member.data));
     start_without_survivor(&mut cluster).await;
 
@@ -184,7 +184,7 @@ async fn a_fork_after_a_rollback_is_shown_with_its_shared_revision() {
 #[tokio::test]
 async fn a_forgotten_machine_is_a_warning_and_no_replacement_is_advised() {
     let (mut cluster, _) = start("doctor-forgotten").await;
-    cluster.kill_all();
+    cluster.crash_all();
     let [client, peer] = [6, 7].map(|number| cluster.ports.port(number));
     let mut forgotten = Member::new("forgotten", testkit::our_program(), &cluster.directory, client, peer);
     forgotten.add_identity_flags();
@@ -195,7 +195,7 @@ async fn a_forgotten_machine_is_a_warning_and_no_replacement_is_advised() {
     cluster.wait_for_membership().await;
 
     // It calls with the id of m3, from another URL.
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     forgotten.start();
     let report = diagnosed(&cluster.members[0], "", &["unreachable: m3", "other-history"]).await;
     let [unreachable, stranger] = [0, 1].map(|at| &report["findings"][at]);
@@ -212,7 +212,7 @@ async fn the_console_shows_for_whom_a_strict_member_waits() {
     cluster.members[..2].iter_mut().for_each(Member::start);
     let client = cluster.members[0].client();
     until("they accept a write", async || client.kv().put("key", "").await.ok()).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     until("m1 has no leader", async || cluster.members[0].status().await.filter(|it| it.leader == 0)).await;
 
     cluster.members[2].flags(&["--strict-first-start"]);

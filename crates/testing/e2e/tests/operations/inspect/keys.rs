@@ -108,7 +108,7 @@ async fn the_revisions_that_a_restore_skips_are_refused() {
         v2::succeed(member.client_port, "PUT /cfg value=old").await;
         etcdctl(member, &format!("snapshot save {}", backup.display())).await.expect(0, &[]);
         v2::succeed(member.client_port, "PUT /cfg value=new").await;
-        member.kill();
+        member.crash();
         std::fs::remove_dir_all(&member.data).expect("the data is removed");
         let mut etcdutl = command::new(ours("etcdutl"));
         etcdutl.args(["snapshot", "restore", "--mark-compacted", &format!("--bump-revision={bump}")]).arg(backup);

@@ -97,7 +97,7 @@ mod with_tools {
         for line in [&add, "downgrade cancel", &format!("snapshot save {}", backup.display())] {
             operator.etcdctl(line).await.expect(0, &[]);
         }
-        cluster.kill_all();
+        cluster.crash_all();
         std::fs::remove_dir_all(&cluster.members[0].data).expect("it can be removed");
         crate::import::restore(&cluster, 0, "token", &backup, None, 0);
         cluster.start_all();
@@ -112,7 +112,7 @@ mod with_tools {
     async fn a_command_without_a_leader_leads_to_doctor() {
         let (mut cluster, files) = secured("advice-leader", vec![our_program(); 2], &[]).await;
         let operator = Operator::at(&cluster.members[0], &files, Style::Certificate);
-        cluster.members[1].kill();
+        cluster.members[1].crash();
         let put = operator.line("put a b") + " --command-timeout=3s";
         until("doctor has the details", async || {
             let warning = Some(operator.paste(&put).await.stderr).filter(|it| it.contains("has the details"))?;

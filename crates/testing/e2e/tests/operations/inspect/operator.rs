@@ -193,7 +193,7 @@ impl Replacing {
 /// Stops a member, deletes its data, and gives it the settings in the output of `member add` or `member replace`.
 pub async fn prepare(cluster: &mut Cluster, number: usize, output: &str) {
     let member = &mut cluster.members[number];
-    member.kill();
+    member.crash();
     let _ = std::fs::remove_dir_all(&member.data);
     for (name, value) in output.lines().filter_map(|line| line.strip_prefix("ETCD_")?.split_once('=')) {
         member.flags(&[&format!("--{}", name.to_lowercase().replace('_', "-")), value.trim_matches('"')]);

@@ -24,7 +24,7 @@ mod with_tools {
         let (mut cluster, files) = secured("tls-stray", vec![our_program(); 3], &[]).await;
         cluster.make_leader(0).await;
         let operator = Operator::at(&cluster.members[0], &files, Style::Certificate);
-        cluster.members[2].kill();
+        cluster.members[2].crash();
         operator.finding("unreachable", "").await;
         operator.paste(&format!("curl http://127.0.0.1:{}", cluster.members[0].peer_port)).await;
         let finding = operator.finding("unreachable", "may come from member m3").await;
@@ -35,7 +35,7 @@ mod with_tools {
     async fn a_wrong_certificate_at_a_client_port_is_reported_with_its_flag() {
         let (mut cluster, files) = secured("tls-client", vec![our_program(); 3], &[]).await;
         cluster.make_leader(0).await;
-        cluster.members[2].kill();
+        cluster.members[2].crash();
         cluster.members[2].arguments.extend(certificates::flags("", &files.elsewhere));
         cluster.members[2].start();
         let [other, own] = [0, 2].map(|number| Operator::at(&cluster.members[number], &files, Style::Certificate));
@@ -78,7 +78,7 @@ mod with_tools {
         operator.ended("").await;
 
         // The errors from before its start do not explain a later failure.
-        new.kill();
+        new.crash();
         assert!(!operator.finding("unreachable", "member replace").await.contains("rejected"));
     }
 
@@ -94,7 +94,7 @@ mod with_tools {
             (vec![format!("--peer-trusted-ca-file={}", files.unknown_authority.display())], "does not trust"),
             (vec![format!("--listen-peer-urls=http://127.0.0.1:{}", member.peer_port)], "does not speak TLS"),
         ] {
-            member.kill();
+            member.crash();
             member.arguments = [right.clone(), flags].concat();
             member.start();
             let is_blamed = async || operator.finding("", error).await.contains("Correct --peer").then_some(());

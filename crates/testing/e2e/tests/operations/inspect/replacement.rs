@@ -12,7 +12,7 @@ async fn replacing_a_lost_member(program: PathBuf, flags: &[&str]) -> Cluster {
     let (mut cluster, files) = secured("advice-replace", vec![program; 3], flags).await;
     cluster.make_leader(0).await;
     let operator = Operator::at(&cluster.members[1], &files, Style::Certificate);
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     operator.replace(&operator.finding("unreachable", "member replace").await, &mut cluster, 2).await;
     operator.ended("").await;
 
@@ -78,7 +78,7 @@ mod with_tools {
         // That learner keeps other successors from being added.
         for number in [3, 2] {
             let (old, url) = (cluster.id(number).await, cluster.members[number].peer_url());
-            cluster.members[number].kill();
+            cluster.members[number].crash();
             forward(&cluster.members[0], &files, ADDED, changes::removal(old, ADDED + number as u64, &url)).await;
             let mut advice = operator.finding("pending-successor", "cancel the addition").await;
             if number == 2 {
@@ -130,7 +130,7 @@ mod with_tools {
         let (mut cluster, files) = secured("advice-interrupted", vec![our_program(); 3], &[]).await;
         cluster.make_leader(0).await;
         let operator = Operator::at(&cluster.members[1], &files, Style::Certificate);
-        cluster.members[2].kill();
+        cluster.members[2].crash();
         let lost = operator.finding("unreachable", "member replace").await;
         let line = advised(&lost, "member replace");
         let unnamed = line.replace(" --name=m3", "");

@@ -25,8 +25,8 @@ async fn top_follows_the_cluster_and_restores_the_terminal() {
     put(&cluster.members[1].client(), "/\x1b]0;title\x07/key", "").await;
     terminal.wait_for(&[r"/\x1b]0;title\a/key"]);
 
-    cluster.members[1].kill();
-    cluster.members[2].kill();
+    cluster.members[1].crash();
+    cluster.members[2].crash();
     terminal.wait_for(&["no leader; m2 and m3 are unreachable", "CRITICAL: there is no quorum"]);
     terminal.type_keys(b"q");
     let status = poll(|| (terminal.output().len(), terminal.process.exit_status()), |(_, status)| status.is_some()).1;

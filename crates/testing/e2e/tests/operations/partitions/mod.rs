@@ -45,7 +45,7 @@ async fn logged(members: &[Member], text: &str) {
 }
 
 fn wipe(member: &mut Member) {
-    member.kill();
+    member.crash();
     damage::wipe(&member.data);
 }
 
@@ -58,7 +58,7 @@ async fn etcdutl(cluster: &Cluster, line: &str) -> Ran {
 
 #[tokio::test]
 async fn partitions_and_elections_leave_one_history() {
-    let five = Five::start("partitions-healthy", &[]).await;
+    let mut five = Five::start("partitions-healthy", &[]).await;
     let load = Load::start(&five, "load", 4, &[4]);
     for minority in [&[0, 1], &[2, 3]] {
         five.make_leader(minority[0]).await;
@@ -68,7 +68,7 @@ async fn partitions_and_elections_leave_one_history() {
     }
     expect_all(&five.members[4].client(), "load", &load.stop().await).await;
     five.wait_until_consistent().await;
-    assert!(five.members.iter().all(|member| !member.output().contains(APART)));
+    assert!(five.terminate_all().await.iter().all(|member| !member.log.contains(APART)));
 }
 
 #[tokio::test]
@@ -89,7 +89,7 @@ async fn a_wiped_majority_stops_when_the_partition_ends() {
     for survivor in &five.members[3..] {
         assert_eq!((has(survivor, "old").await, has(survivor, "new").await), (true, false));
     }
-    five.kill_all();
+    five.crash_all();
     let compared = etcdutl(&five, "compare m1 m2 m3 m4 m5").await;
     compared.expect(1, &["two histories", "No revision is known to be shared"]);
 }
@@ -107,7 +107,7 @@ async fn a_running_minority_keeps_the_writes_that_a_rollback_has_lost() {
         put(keeper, "lost").await;
     }
 
-    five.members[0].kill();
+    five.members[0].crash();
     five.cut_off(&[3, 4]);
     damage::copy(&image, &five.members[0].data);
     five.run([0]);

@@ -64,14 +64,15 @@ async fn start_with(title: &str, arguments: &str) -> Setup {
 }
 
 /// The name of the socket through which the archiver follows the first member.
-fn socket_name(setup: &Setup) -> Option<String> {
-    setup.cluster.members[0].output().split_once("parent://")?.1.split('"').next().map(str::to_owned)
+async fn socket_name(setup: &Setup) -> String {
+    let line = setup.cluster.members[0].logged("parent://").await;
+    line.split("parent://").nth(1).and_then(|rest| rest.split('"').next()).expect("a name").to_owned()
 }
 
 #[tokio::test]
 async fn its_socket_serves_no_other_process() {
     let setup = start("setup-archiver-socket", 1).await;
-    let name = until("the archiver follows its member", async || socket_name(&setup)).await;
+    let name = socket_name(&setup).await;
     let mut stream = UnixStream::connect(format!("\0{name}")).await.expect("the member listens");
     let read = tokio::time::timeout(TIMEOUT, stream.read(&mut [0])).await.expect("the connection is closed");
     assert_eq!(read.ok(), Some(0));
@@ -95,9 +96,10 @@ async fn it_uses_the_client_port_only_with_a_certificate_of_its_own() {
         setup.start_all().await;
         expect_archived(&setup).await;
         if flags != own {
-            until("the archiver follows its member", async || socket_name(&setup)).await;
+            socket_name(&setup).await;
         }
-        assert_eq!(socket_name(&setup).is_none(), flags == own, "{flags}");
+        let log = setup.cluster.members[0].terminate().await.log;
+        assert_eq!(log.contains("parent://"), flags != own, "{flags}");
     }
 }
 
@@ -105,7 +107,7 @@ async fn it_uses_the_client_port_only_with_a_certificate_of_its_own() {
 async fn it_stores_the_last_changes_when_its_member_stops() {
     let mut setup = start_with("setup-archiver-stop", "--interval=3s").await;
     let member = &mut setup.cluster.members[0];
-    until("a snapshot is stored", async || member.output().contains("stored a snapshot").then_some(())).await;
+    member.logged("stored a snapshot").await;
     let revision = member.client().kv().put("key", "last").await.expect("a put");
     member.signal(Signal::TERM);
     member.ended().await;
@@ -175,7 +177,7 @@ mod timed {
     async fn the_next_member_takes_over_until_the_first_returns() {
         let mut setup = start("setup-takeover", 3).await;
         expect_archived(&setup).await;
-        setup.cluster.members[0].kill();
+        setup.cluster.members[0].crash();
         until("the archiver has exited", async || archivers(&setup).is_empty().then_some(())).await;
         let substitute = expect_archived(&setup).await;
 

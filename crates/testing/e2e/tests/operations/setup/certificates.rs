@@ -5,15 +5,20 @@ use quorate_client::{Client, Config, Error, Tls};
 use std::cell::Cell;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use testkit::certificates::client_tls;
-use testkit::{Member, TIMEOUT, command, log, until};
+use testkit::{Member, TIMEOUT, command, until};
 use tls::Pair;
 
 /// The pause between two rounds of the load.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// How often a member has issued the certificate in this file.
-fn issued(member: &Member, file: &str) -> usize {
-    member.output().lines().filter(|line| line.contains("\"issued a certificate\"") && line.contains(file)).count()
+/// Waits until a member has issued the certificate in this file `count` times.
+async fn issued(member: &Member, file: &str, count: usize) {
+    let mut seen = 0;
+    let last = member.log.line_where("the last renewal", |line| {
+        seen += usize::from(line.contains("\"issued a certificate\"") && line.contains(file));
+        seen == count
+    });
+    last.await;
 }
 
 /// Makes one request to the peer port, on a new connection.
@@ -33,7 +38,7 @@ async fn load(setup: &Setup, is_done: &Cell<bool>) -> Vec<Error> {
     let (mut errors, mut revision) = (Vec::new(), 1);
     while !is_done.get() {
         // The application connects again when it gets a new folder.
-        let current = log::read(&setup.path("hosts/app/cert.pem"));
+        let current = std::fs::read_to_string(setup.path("hosts/app/cert.pem")).expect("the file exists");
         if current != certificate {
             open = setup.cluster.members.iter().map(client).collect::<Vec<Client>>();
             certificate = current;
@@ -91,8 +96,9 @@ async fn renew_and_rotate_under_load(title: &str, lifetime: &str) -> Vec<Error> 
         rotate(&setup).await;
         for member in &setup.cluster.members {
             // The first certificate and the two of the rotation are not renewals.
-            let is_renewed = || ["server.pem", "peer.pem"].iter().all(|file| issued(member, file) >= 13);
-            until("the member has renewed its certificates ten times", async || is_renewed().then_some(())).await;
+            for file in ["server.pem", "peer.pem"] {
+                issued(member, file, 13).await;
+            }
         }
         is_done.set(true);
     };
@@ -122,7 +128,7 @@ async fn expired_damaged_and_deleted_certificates_are_replaced_without_a_quorum(
     for _ in 0..2 {
         setup.cluster.members[0].client().kv().put("key", "value").await.expect("a put");
     }
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     // Without a quorum, the client port opens after three election timeouts.
     setup.page.run("sed -i '/^election-timeout/s/5000/500/' hosts/m1/etcd.yaml").await;
     let pair =
@@ -139,7 +145,7 @@ async fn expired_damaged_and_deleted_certificates_are_replaced_without_a_quorum(
         assert!(page.text.contains("etcd_server_has_leader 0"), "{fault}");
         assert!(page.text.contains("quorate_tls_certificate_renewal_due_seconds{"), "{fault}");
         until("the peer port accepts a connection", async || call_peer(member, setup.peer_tls(0)).await.ok()).await;
-        setup.cluster.members[0].kill();
+        setup.cluster.members[0].crash();
     }
 }
 

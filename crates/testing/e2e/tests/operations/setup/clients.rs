@@ -2,7 +2,7 @@
 
 use super::{Setup, connect, expect_logged, mint, probe};
 use serde_json::{Value, json};
-use testkit::{http1, log};
+use testkit::http1;
 use tls::Pair;
 
 #[tokio::test]
@@ -75,7 +75,7 @@ pub(super) async fn expect_json_access(setup: &Setup) {
         let request = http1::request("POST", path, headers, body.to_string());
         http1::send(stream.expect("a handshake"), request).await.expect("a response")
     };
-    let password = log::read(&setup.path("cluster/app/password"));
+    let password = std::fs::read_to_string(setup.path("cluster/app/password")).expect("the file exists");
     let login = post("/v3/auth/authenticate", &[], json!({ "name": "app", "password": password.trim() })).await.json();
     let token = [("authorization", login["token"].as_str().unwrap_or_else(|| panic!("{login}")))];
     // The keys are `/app/k` and `a`.

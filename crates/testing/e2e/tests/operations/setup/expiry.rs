@@ -40,14 +40,14 @@ async fn an_expiry_is_announced_across_restarts_until_the_client_uses_a_new_cert
     connect_and_expect_metric(&setup, 0).await;
     setup.expect_resolved("client-certificate").await;
     let member = &setup.cluster.members[0];
-    assert!(
-        testkit::log::complete_lines(&member.output())
-            .filter(|line| line.contains(WARNING))
-            .all(|line| line.contains("billing"))
-    );
 
     setup.admin("etcdutl cluster remove-client billing").await;
     until("the series has ended", async || not_after(member).await.is_none().then_some(())).await;
+
+    let log = setup.cluster.members[0].terminate().await.log;
+    assert!(
+        testkit::log::complete_lines(&log).filter(|line| line.contains(WARNING)).all(|line| line.contains("billing"))
+    );
 }
 
 #[tokio::test]

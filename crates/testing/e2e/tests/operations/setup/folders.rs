@@ -129,10 +129,11 @@ async fn mistakes_in_arguments_and_files_are_refused() {
 
     setup.configure(0, "audit-log: true\n");
     let member = &mut setup.cluster.members[0];
-    member.kill();
+    member.crash();
     member.start();
-    assert!(!member.ended().await.success());
-    assert!(member.log_tail(3).contains("--audit-log takes a path"), "{}", member.log_tail(3));
+    let stopped = member.ended().await;
+    assert!(!stopped.status.success());
+    assert!(stopped.tail(3).contains("--audit-log takes a path"), "{}", stopped.tail(3));
 }
 
 #[tokio::test]

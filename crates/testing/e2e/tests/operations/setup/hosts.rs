@@ -5,7 +5,7 @@ use super::{Setup, expect_logged, mint, probe};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, SanType};
 use socket::Socket;
 use std::fs;
-use testkit::{TIMEOUT, http1, log, until};
+use testkit::{TIMEOUT, http1, until};
 use tls::{ClientSettings, Pair, Protocol, ServerSettings, Trust};
 use tokio::net::TcpListener;
 
@@ -28,7 +28,7 @@ pub(super) async fn credentials(setup: &Setup, subjects: &[CertificateParams]) -
             });
             mint::sign(&signer, subject, &chained);
             mint::sign(&signer, subject, &bare);
-            let chain = log::read(&bare.certificate);
+            let chain = fs::read_to_string(&bare.certificate).unwrap_or_default();
             fs::write(&bare.certificate, mint::certificates(&chain)[0]).expect("it can be written");
             let mut further = subject.clone();
             further.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -142,7 +142,7 @@ async fn a_new_host_revokes_an_earlier_one_of_its_name_and_is_removed_with_one_c
     let (port, earlier) = (setup.cluster.members[0].peer_port, setup.pair("."));
     setup.page.run("cp hosts/m2/tls/peer.pem cert.pem; cp hosts/m2/tls/peer-key.pem key.pem").await;
     setup.cluster.members[0].client().member_remove(setup.cluster.id(1).await).await.expect("a removal");
-    setup.cluster.members[1].kill();
+    setup.cluster.members[1].crash();
     let address = setup.cluster.members[1].endpoint();
     setup.admin(&format!("rm -r cluster/m2 hosts/m2; etcdutl cluster add-member m2={address}")).await;
     setup.install(1);

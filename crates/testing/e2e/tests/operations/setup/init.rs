@@ -59,8 +59,7 @@ async fn keys_are_private_and_never_printed() {
         etcdutl cluster add-client app --prefix /app/; etcdutl cluster renew; etcdutl cluster rotate";
     let mut printed = setup.admin(commands).await;
     setup.update_host(0).await;
-    setup.cluster.members[0].kill();
-    printed += &setup.cluster.members[0].output();
+    printed += &setup.cluster.members[0].terminate().await.log;
 
     let files = setup.page.run("grep -rl 'PRIVATE KEY' cluster second hosts").await;
     assert!(files.contains("hosts/m1/tls/peer-key.pem") && files.contains("cluster/admin/previous/"), "{files}");

@@ -69,7 +69,7 @@ async fn wiped_members_rejoin_also_after_the_cluster_has_grown() {
 async fn wipe_and_rejoin(setup: &mut Setup, number: usize) {
     setup.cluster.wait_for_membership().await;
     let old = setup.cluster.id(number).await;
-    setup.cluster.members[number].kill();
+    setup.cluster.members[number].crash();
     damage::wipe(&setup.cluster.members[number].data);
     assert_ne!(join(setup, number).await, old);
     let client = setup.cluster.members[number].client();
@@ -94,7 +94,7 @@ async fn the_folders_follow_a_cluster_that_grows_from_one_member_and_shrinks() {
     // The first host loses its disk, and gets its folder again.
     setup.cluster.make_leader(1).await;
     setup.cluster.wait_for_membership().await;
-    setup.cluster.members[0].kill();
+    setup.cluster.members[0].crash();
     setup.page.run("rm -r hosts/m1").await;
     setup.install(0);
     join(&mut setup, 0).await;
@@ -112,15 +112,14 @@ async fn the_folders_follow_a_cluster_that_grows_from_one_member_and_shrinks() {
 async fn a_majority_from_renewed_folders_does_not_begin_an_empty_cluster() {
     let mut setup = start("setup-majority", 3).await;
     setup.admin("etcdutl cluster renew").await;
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     setup.page.run("rm -r hosts/m1 hosts/m2").await;
     for number in 0..2 {
         setup.install(number);
         setup.cluster.members[number].start();
     }
     for member in &setup.cluster.members[..2] {
-        until("the member waits", async || member.output().contains("waiting to rejoin the cluster").then_some(()))
-            .await;
+        member.logged("waiting to rejoin the cluster").await;
         assert!(!member.data.join("member").exists());
     }
 }
@@ -133,7 +132,7 @@ async fn a_majority_without_data_waits_for_the_paused_survivor() {
     testkit::appears(&setup.cluster.members[2].client(), "key").await;
     setup.cluster.members[2].pause();
     for member in &mut setup.cluster.members[..2] {
-        member.kill();
+        member.crash();
         damage::wipe(&member.data);
     }
     setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
@@ -143,18 +142,17 @@ async fn a_majority_without_data_waits_for_the_paused_survivor() {
                 && serde_json::from_str::<serde_json::Value>(line)
                     .is_ok_and(|it| it["awaited"].to_string().contains("m3"))
         };
-        until("the member waits for m3", async || member.output().lines().any(is_waiting).then_some(())).await;
+        member.log.line_where("the member waits for m3", is_waiting).await;
     }
     setup.try_as("admin", "ETCDCTL_COMMAND_TIMEOUT=1s etcdctl put other value").await.expect_err("no member serves");
 
     // They learn that they have run, and cannot rejoin without a quorum.
     setup.cluster.members[2].signal(Signal::CONT);
     for member in &mut setup.cluster.members[..2] {
-        let knows =
-            |output: String| ["already been bootstrapped", "waiting to rejoin"].iter().any(|it| output.contains(it));
-        until("the member knows that it has run", async || knows(member.output()).then_some(())).await;
+        let knows = |line: &str| ["already been bootstrapped", "waiting to rejoin"].iter().any(|it| line.contains(it));
+        member.log.line_where("the member knows that it has run", knows).await;
     }
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     setup.configure(2, "force-new-cluster: true\n");
     let survivor = &mut setup.cluster.members[2];
     survivor.start();

@@ -26,7 +26,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use testkit::manual::Page;
-use testkit::{Cluster, Member, Ports, TIMEOUT, command, log, new_directory, our_program, until};
+use testkit::{Cluster, Member, Ports, TIMEOUT, command, new_directory, our_program, until};
 use tls::Pair;
 
 /// The output of `init` in `cluster`, and members that run on copies of their folders in `hosts`.
@@ -69,7 +69,7 @@ impl Setup {
 
     /// Kills all members, and starts them again.
     async fn restart(&mut self) {
-        self.cluster.kill_all();
+        self.cluster.crash_all();
         self.start_all().await;
     }
 
@@ -94,7 +94,7 @@ impl Setup {
     async fn update_host(&self, number: usize) {
         let name = &self.cluster.members[number].name;
         self.page.run(&format!("cp cluster/{name}/authority/* hosts/{name}/authority/")).await;
-        let read = |file: &str| log::read(&self.path(&format!("hosts/{name}/{file}.pem")));
+        let read = |file: &str| fs::read_to_string(self.path(&format!("hosts/{name}/{file}.pem"))).unwrap_or_default();
         let has = |chain, issuer| read(chain).contains(mint::certificates(&read(issuer))[0]);
         let is_issued = || has("tls/server", "authority/client-issuer") && has("tls/peer", "authority/peer-issuer");
         until("the member uses the new authorities", async || is_issued().then_some(())).await;
@@ -216,5 +216,5 @@ fn connect(url: String, tls: Tls) -> Client {
 /// Waits for a line of a member's log that has all these texts.
 async fn expect_logged(member: &Member, texts: &[&str]) {
     let has_all = |line: &str| texts.iter().all(|text| line.contains(text));
-    until(&format!("the log has {texts:?}"), async || member.output().lines().any(has_all).then_some(())).await;
+    member.log.line_where(&texts.join(", "), has_all).await;
 }

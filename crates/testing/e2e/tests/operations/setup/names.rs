@@ -38,7 +38,7 @@ async fn a_new_address_needs_the_command_that_the_error_names() {
     assert!(finding.contains("--add-name 127.0.0.2"), "{finding}");
     assert!(!fits(&setup, "127.0.0.2").await);
 
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     add_url(&setup, "advertise-client-urls", "127.0.0.2").await;
     let start = format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display());
     setup.refused(&start, "--add-name 127.0.0.2").await;

@@ -9,7 +9,7 @@ use testkit::until;
 async fn a_snapshot_comes_from_a_running_member_and_the_flag_selects_one() {
     let mut setup = Setup::start("operator-snapshot", 3, "").await;
     setup.cluster.make_leader(2).await;
-    setup.cluster.members[0].kill();
+    setup.cluster.members[0].crash();
     let saved = setup.admin("etcdctl snapshot save a.db 2>&1").await;
     assert!(saved.contains("Snapshot saved") && !saved.contains("stale"), "{saved}");
     let url = setup.cluster.members[1].client_url();
@@ -20,7 +20,7 @@ async fn a_snapshot_comes_from_a_running_member_and_the_flag_selects_one() {
     setup.refused(&format!("{other} snapshot save c.db"), "one selected node").await;
     setup.refused(&format!("{other} --endpoints {url} get a"), "conflicting environment variable").await;
 
-    setup.cluster.members[1].kill();
+    setup.cluster.members[1].crash();
     let save = async || setup.try_as("admin", "ETCDCTL_COMMAND_TIMEOUT=1s etcdctl snapshot save d.db 2>&1").await.ok();
     assert!(until("the last member serves a snapshot", save).await.contains("may be stale"));
 }

@@ -3,7 +3,7 @@
 use super::Setup;
 use serde_json::json;
 use std::fs;
-use testkit::{Process, command, http1, log, project_root, tier, until};
+use testkit::{Process, command, http1, project_root, tier, until};
 
 /// PostgreSQL refuses to run as root. The capability lets its user read the test's files.
 const AS_POSTGRES: &str = "setpriv --reuid=postgres --regid=postgres --clear-groups \
@@ -24,7 +24,7 @@ async fn patroni_runs_on_a_generated_cluster() {
     setup.admin(&format!("{add}; cp cluster/patroni/* '{0}'; chown -R postgres '{0}'", home.display())).await;
 
     let [api, sql] = [2, 3].map(|number| format!("127.0.0.1:{}", setup.cluster.ports.port(number)));
-    let password = log::read(&home.join("password"));
+    let password = fs::read_to_string(home.join("password")).expect("the file exists");
     let configuration = json!({
         "scope": "test",
         "name": "node1",

@@ -17,7 +17,7 @@ async fn the_survivor_continues_at_a_new_address() {
     let mut setup = Setup::start("recovery-moved", 3, "").await;
     setup.admin("etcdutl cluster add-client app --prefix /app/; etcdctl put kept value").await;
     setup.cluster.wait_until_consistent().await;
-    setup.cluster.kill_all();
+    setup.cluster.kill_all_when_durable().await;
 
     let (client, peer) = (setup.cluster.members[0].client_port, setup.cluster.members[0].peer_port);
     let local = |text: &str| {

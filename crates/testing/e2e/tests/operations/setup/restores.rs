@@ -8,7 +8,7 @@ use testkit::{Cluster, damage, until};
 /// Loses the hosts, restores with these arguments, and starts the result. Returns the output, the cluster id and the
 /// revision. The former folders are in `old`.
 pub(super) async fn restore(setup: &mut Setup, arguments: &str) -> (String, u64, i64) {
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     let lose = "rm -rf old hosts/*; mv cluster old";
     let output = setup.page.run(&format!("{lose}; etcdutl cluster restore {arguments} --output cluster --yes")).await;
     (0..setup.cluster.members.len()).for_each(|number| setup.install(number));
@@ -79,7 +79,7 @@ async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unk
     let mut setup = start("restore-refusal", 1).await;
     expect_archived(&setup).await;
     let wipe = |setup: &mut Setup| {
-        setup.cluster.kill_all();
+        setup.cluster.crash_all();
         damage::wipe(&setup.cluster.members[0].data);
     };
     wipe(&mut setup);
@@ -116,7 +116,7 @@ async fn an_initial_member_that_starts_late_or_has_lost_its_data_joins_despite_t
     for _ in 0..2 {
         setup.cluster.members[2].start();
         until("it has the key", async || setup.cluster.members[2].client().kv().get("key").await.ok()?).await;
-        setup.cluster.members[2].kill();
+        setup.cluster.members[2].crash();
         damage::wipe(&setup.cluster.members[2].data);
     }
 }
@@ -125,28 +125,28 @@ async fn an_initial_member_that_starts_late_or_has_lost_its_data_joins_despite_t
 async fn restored_folders_begin_only_once_but_a_member_may_start_late() {
     let mut setup = start("restore-once", 3).await;
     expect_archived(&setup).await;
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     setup.page.run("mv cluster old; etcdutl cluster restore backup --admin old/admin --output cluster --yes").await;
     let install = async |setup: &mut Setup| {
-        setup.cluster.kill_all();
+        setup.cluster.crash_all();
         setup.page.run("rm -r hosts/*").await;
         (0..3).for_each(|number| setup.install(number));
     };
     install(&mut setup).await;
     // A trial without a quorum does not use the data up.
     setup.cluster.members[2].start();
-    until("it runs", async || setup.cluster.members[2].output().contains("serving peer traffic").then_some(())).await;
-    setup.cluster.kill_all();
+    setup.cluster.members[2].logged("serving peer traffic").await;
+    setup.cluster.crash_all();
     setup.page.run("rm -r cluster/m3/data; cp -r hosts/m3/data cluster/m3").await;
     setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
     expect_archived(&setup).await;
-    setup.cluster.members[1].kill();
+    setup.cluster.members[1].crash();
     setup.cluster.members[2].start();
     let revision = until("a write", async || setup.cluster.members[2].client().kv().put("k", "v").await.ok()).await;
     stored(&setup.page, "backup", revision).await;
 
     // m2 has missed the run of m3, so only the archive shows it. m1 knows, and `begin-anew` does not overrule a peer.
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     setup.page.run("rm -r hosts/m3").await;
     setup.install(2);
     let start = |name: &str| format!("{} --config-file hosts/{name}/etcd.yaml", testkit::our_program().display());
@@ -181,7 +181,7 @@ async fn a_backup_without_authentication_is_not_served_unprotected() {
     let flags =
         format!("--data-dir hosts/m1/data --name m1 --initial-cluster m1={url} --initial-advertise-peer-urls {url}");
     for backup in ["role.db", "disabled.db"] {
-        setup.cluster.kill_all();
+        setup.cluster.crash_all();
         setup.page.run(&format!("rm -r hosts/m1/data; etcdutl snapshot restore {backup} {flags}")).await;
         setup.cluster.start_all();
         let refusal = setup.try_as("../nobody", "etcdctl put key value").await.expect_err(backup);

@@ -42,7 +42,7 @@ async fn a_removed_application_is_cut_off_at_all_members_and_is_not_revived() {
     expect_logged(&setup.cluster.members[0], &["app", "is revoked"]).await;
 
     // The folder on this host is older than the revocations, so they must come from the cluster.
-    setup.cluster.members[2].kill();
+    setup.cluster.members[2].crash();
     setup.page.run("rm -r hosts/m3/data hosts/m3/tls").await;
     members::join(&mut setup, 2).await;
     expect_revoked(&setup, "first").await;
@@ -65,7 +65,7 @@ async fn a_revocation_cannot_be_undone() {
     // The data and the member's copy each suffice, from the first connection on.
     for lost in ["tls", "data"] {
         until("the member has a copy", async || setup.page.try_run("grep app hosts/m1/tls/ledger").await.ok()).await;
-        setup.cluster.kill_all();
+        setup.cluster.crash_all();
         setup.page.run(&format!("rm -r hosts/m1/{lost}")).await;
         setup.start_all().await;
         assert!(probe::open(setup.cluster.members[0].client_port, &setup.pair("cluster/app")).await.is_err(), "{lost}");
@@ -120,8 +120,8 @@ async fn a_deletion_revokes_a_user_without_its_role_and_one_that_deletes_itself(
     assert_eq!(setup.try_as("ops", "etcdctl user delete ops").await.expect("a response"), "User ops deleted\n");
     // In the other order, an interruption between the two would leave the certificate valid.
     let deletion = r#""deleted a user","user-name":"ops""#;
-    expect_logged(member, &[deletion]).await;
-    assert!(member.output().split_once(deletion).unwrap().0.contains("quorate/revoked/client/ops/"));
+    let log = member.log.through(deletion, |line| line.contains(deletion)).await;
+    assert!(log.split_once(deletion).unwrap().0.contains("quorate/revoked/client/ops/"));
     probe::expect_closed(open).await;
     expect_revoked(&setup, "cluster/ops").await;
     assert_eq!(setup.admin("etcdctl user list").await, "root\n");

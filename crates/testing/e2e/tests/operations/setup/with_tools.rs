@@ -59,7 +59,7 @@ async fn a_cluster_starts_after_two_years_switched_off() {
     testkit::tier::require("with_tools");
     let mut setup = Setup::start("setup-years", 3, "").await;
     setup.admin("etcdctl put key value").await;
-    setup.cluster.kill_all();
+    setup.cluster.crash_all();
     let offset = setup.path("offset");
     setup.cluster.members.iter_mut().for_each(|member| clock::attach(member, &offset));
     clock::set(&offset, 2 * 365 * 24 * 60 * 60).expect("the directory can be written");

@@ -69,7 +69,7 @@ async fn outlive_the_leader(mut cluster: Cluster, leader: usize) -> Cluster {
     let asked = Instant::now();
     let renewed = client.lease_keep_alive_once(2).await.expect("the renewal succeeds");
     assert_eq!(renewed.ttl, TTL as i64);
-    cluster.members[leader].kill();
+    cluster.members[leader].crash();
 
     testkit::disappears(&client, &key(1)).await;
     let lifetime = granted.elapsed();
@@ -105,7 +105,7 @@ async fn the_remaining_ttl_survives_a_leader_change() {
     grant_with_key(&client, 3).await;
     testkit::until("two thirds of the TTL have passed", async || (remaining_ttl(&client, 3).await <= 4).then_some(()))
         .await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.start_all();
     cluster.leader().await;
     testkit::disappears(&client, &key(3)).await;

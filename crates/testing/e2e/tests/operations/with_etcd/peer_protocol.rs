@@ -317,7 +317,7 @@ async fn etcd_sends_us_a_snapshot() {
     let (cluster, id) = (number(&added["header"]["cluster_id"]), MemberId(number(&added["member"]["ID"])));
     let real = member_id(&real_url);
     assert_eq!(cluster, cluster_id(vec![real]));
-    etcd.kill_all();
+    etcd.crash_all();
     etcd.start_all();
 
     let mut ours = ours(listener, id, real, cluster, &real_url, Vec::new());

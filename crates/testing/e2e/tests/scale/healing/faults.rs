@@ -72,7 +72,7 @@ impl Fault {
         match self.state {
             // The pause keeps the list of files stable.
             State::Running => member.pause(),
-            State::Killed => member.kill(),
+            State::Killed => member.crash(),
             State::Stopped => {
                 member.signal(Signal::TERM);
                 member.ended().await;
@@ -87,7 +87,7 @@ impl Fault {
             member.signal(Signal::CONT);
             supervised.until_written(victim).await;
             // A member does not read most of its files while it runs. It finds the rest of the damage after a crash.
-            supervised.cluster.members[victim].kill();
+            supervised.cluster.members[victim].crash();
         }
         // These faults can leave a valid, shorter log. A vote with such a log is a stated limit of the detection, so the
         // others finish their election first.

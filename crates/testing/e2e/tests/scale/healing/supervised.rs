@@ -86,17 +86,22 @@ impl Supervised {
         assert_eq!(hashes, [hashes[0]; 3], "the members differ");
     }
 
-    /// Checks that each member has all acknowledged writes, and returns their number.
-    pub async fn finish(mut self) -> usize {
+    /// Checks that each member has all acknowledged writes. Returns their number, and the kinds of all repairs.
+    pub async fn finish(mut self) -> (usize, Vec<String>) {
         self.until_equal().await;
         let acknowledged = self.load.stop().await;
         for member in &self.cluster.members {
             expect_all(&member.client(), "load", &acknowledged).await;
             assert!(member.client().auth_status().await.expect("a response").enabled);
             assert_eq!(member.status().await.expect("a status").errors, [""; 0], "no alarm is raised");
-            assert_eq!(member.output().lines().find(|line| line.contains("panicked")), None);
         }
-        acknowledged.len()
+
+        let mut kinds = Vec::new();
+        for member in self.cluster.terminate_all().await {
+            assert_eq!(member.log.lines().find(|line| line.contains("panicked")), None);
+            kinds.extend(member.log.lines().filter_map(repair_kind));
+        }
+        (acknowledged.len(), kinds)
     }
 }
 
@@ -104,7 +109,7 @@ impl Supervised {
 fn supervise(member: &mut Member) {
     if let Some(status) = member.exit_status() {
         assert!(!status.success(), "{} has exited with code 0, so systemd would not restart it", member.name);
-        member.kill();
+        member.crash();
     }
     if !member.is_running() {
         member.start();
@@ -142,8 +147,10 @@ async fn leader_of_three(cluster: &Cluster) -> Option<usize> {
     leader
 }
 
-/// The kind of each repair in a member's log.
-pub fn repairs(member: &Member) -> Vec<String> {
-    let kind = |line: &str| Some(serde_json::from_str::<serde_json::Value>(line).ok()?["kind"].as_str()?.to_owned());
-    member.output().lines().filter(|line| line.contains("repaired the data of this member")).filter_map(kind).collect()
+/// The kind of the repair that this line of a log reports, if any.
+pub fn repair_kind(line: &str) -> Option<String> {
+    if !line.contains("repaired the data of this member") {
+        return None;
+    }
+    Some(serde_json::from_str::<serde_json::Value>(line).ok()?["kind"].as_str()?.to_owned())
 }

@@ -188,7 +188,6 @@ async fn ignored_parts_of_a_request_are_reported() {
         assert!(member.post(path, body).await.header("warning").contains(expected), "{path}");
     }
     assert_eq!(member.post("/v3/kv/put", "{\"key\":\"YQ==\"}\n").await.header("warning"), "");
-    testkit::until("the last one is logged", async || member.output().contains("first JSON object").then_some(()))
-        .await;
-    assert_eq!(member.output().matches("write TTL").count(), 1);
+    let log = member.log.through("the last warning", |line| line.contains("first JSON object")).await;
+    assert_eq!(log.matches("write TTL").count(), 1);
 }

@@ -67,6 +67,6 @@ async fn a_refused_peer_is_logged_in_etcds_words_on_both_sides() {
             let record = serde_json::from_str::<serde_json::Value>(line).unwrap_or_default();
             record["error"].as_str().is_some_and(|error| error.contains(words))
         };
-        testkit::until(words, async || member.output().lines().any(has_words).then_some(())).await;
+        member.log.line_where(words, has_words).await;
     }
 }

@@ -62,7 +62,7 @@ async fn full_ports_leave_descriptors_for_the_logs_and_for_probes() {
     let mut waiting = connections(member.client_port, VERSION, 1).await.remove(0);
     drop(clients);
     assert_eq!(in_time("a response", waiting.read_u8()).await.expect("the client is served"), b'H');
-    let warnings = member.output().matches("too many client connections").count();
+    let warnings = cluster.members[0].terminate().await.log.matches("too many client connections").count();
     assert!(warnings as u64 <= 1 + started.elapsed().as_secs() / 60, "{warnings} warnings");
 }
 
@@ -74,7 +74,7 @@ async fn unknown_peers_and_forwarded_requests_do_not_disconnect_members() {
     let leader = cluster.leader().await;
     let follower = cluster.others(leader)[0];
 
-    cluster.members[follower].kill();
+    cluster.members[follower].crash();
     let unknown_peers = connections(cluster.members[leader].peer_port, VERSION, LIMIT).await;
     cluster.members[leader].logged("too many peer connections").await;
     cluster.members[follower].start();
@@ -127,7 +127,7 @@ async fn a_low_limit_is_reported_at_the_start() {
     let member = &mut cluster.members[0];
     limit(member, 100);
     member.start();
-    assert_eq!(member.ended().await.code(), Some(1));
+    assert_eq!(member.ended().await.status.code(), Some(1));
     member.logged("the limit of open files is 100, but a member needs at least 151").await;
     assert!(!member.data.exists());
 

@@ -27,8 +27,9 @@ async fn unusable_urls_are_refused() {
     for (flag, reason) in cases {
         let mut cluster = Cluster::plan("refused-url", 1, &[flag]);
         cluster.start_all();
-        assert_eq!(cluster.members[0].ended().await.code(), Some(1), "{flag}");
-        let output = cluster.members[0].output();
+        let stopped = cluster.members[0].ended().await;
+        assert_eq!(stopped.status.code(), Some(1), "{flag}");
+        let output = stopped.log;
         assert!(output.contains(reason), "{flag}: {output}");
     }
 }
@@ -39,8 +40,9 @@ async fn a_client_url_cannot_be_bound_twice() {
     let url = cluster.members[0].client_url();
     cluster.members[0].flags(&["--listen-client-http-urls", &url]);
     cluster.start_all();
-    assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-    let output = cluster.members[0].output();
+    let stopped = cluster.members[0].ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    let output = stopped.log;
     let reason = "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url";
     assert!(output.contains(&format!("{reason} {url}")), "{output}");
 }
@@ -53,8 +55,9 @@ async fn a_peer_socket_cannot_be_bound_twice() {
     let path = sockets.path().join("peers").display().to_string();
     cluster.members[0].flags(&["--listen-peer-urls", &format!("unix://{path},unixs://{path}")]);
     cluster.start_all();
-    assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-    let output = cluster.members[0].output();
+    let stopped = cluster.members[0].ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    let output = stopped.log;
     assert!(
         output.contains(&format!("--listen-peer-urls unixs://{path}: cannot listen there: address in use")),
         "{output}"

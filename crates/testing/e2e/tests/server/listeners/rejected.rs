@@ -4,20 +4,17 @@ use crate::caller::{expect_no_response, get, handshake, http2, tcp};
 use serde_json::{Value, json};
 use testkit::certificates::{authority, flags, sign};
 use testkit::http2::Client;
-use testkit::{Cluster, Member, until};
+use testkit::{Cluster, Member};
 use tls::Stream;
 
 /// Waits for the record of a rejected connection whose error contains `reason`.
 async fn record(member: &Member, reason: &str) -> Value {
-    until(&format!("the log has {reason:?}"), async || {
-        let output = member.output();
-        let records = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        let is_it = |record: &Value| record["error"].as_str().is_some_and(|error| error.contains(reason));
-        records
-            .filter(|record| record["msg"].as_str().is_some_and(|message| message.starts_with("rejected")))
-            .find(is_it)
-    })
-    .await
+    let line = member.log.line_where(reason, |line| {
+        let record = serde_json::from_str::<Value>(line).unwrap_or_default();
+        record["msg"].as_str().is_some_and(|message| message.starts_with("rejected"))
+            && record["error"].as_str().is_some_and(|error| error.contains(reason))
+    });
+    serde_json::from_str(&line.await).expect("a record")
 }
 
 #[tokio::test]
@@ -64,7 +61,7 @@ async fn each_kind_is_logged_once() {
     // With TLS 1.3, a client sees the rejection only when it reads.
     expect_no_response(handshake(tcp(secure).await, &[], None).await.expect("a handshake")).await;
     assert_eq!(record(member, "sent no certificate").await["server-name"], "localhost");
-    let output = member.output();
+    let output = cluster.members[0].terminate().await.log;
     assert_eq!(output.matches("first record does not look like a TLS handshake").count(), 1, "{output}");
 }
 
@@ -97,7 +94,6 @@ async fn a_start_with_certificates_logs_etcds_messages() {
         format!("\"serving client traffic securely\",\"traffic\":\"grpc+http\",\"address\":\"127.0.0.1:{port}\""),
         "serving client traffic insecurely; this is strongly discouraged!".to_owned(),
     ] {
-        let is_logged = async || cluster.members[0].output().contains(&message).then_some(());
-        until(&format!("the log has {message}"), is_logged).await;
+        cluster.members[0].logged(&message).await;
     }
 }

@@ -45,8 +45,9 @@ async fn a_regular_file_is_not_replaced_by_a_socket() {
     std::fs::write(&file, "user data").expect("it can be written");
     cluster.members[0].flags(&["--listen-client-urls", &format!("unix://{}", file.display())]);
     cluster.start_all();
-    assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-    let output = cluster.members[0].output();
+    let stopped = cluster.members[0].ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    let output = stopped.log;
     let reason = format!(
         "--listen-client-urls unix://{}: cannot listen there: the path exists and is not a socket",
         file.display()

@@ -90,7 +90,7 @@ async fn start(mut cluster: Cluster) -> Cluster {
 async fn members_down(program: PathBuf) {
     let mut cluster = start(plan(program, 3, &[])).await;
     let to = format!("To=\"{:x}\"", cluster.id(0).await);
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     for _ in 0..3 {
         let window = Window::open(&cluster.members[2]).await;
         let failures = async || window.increase("etcd_network_peer_sent_failures_total", &to).await;
@@ -101,7 +101,7 @@ async fn members_down(program: PathBuf) {
 async fn no_leader(program: PathBuf) {
     let mut cluster = start(plan(program, 3, &[])).await;
     assert_eq!(gauge(&cluster.members[0], "etcd_server_has_leader").await, 1.0);
-    cluster.members[1..].iter_mut().for_each(Member::kill);
+    cluster.members[1..].iter_mut().for_each(Member::crash);
     until("no leader", async || (gauge(&cluster.members[0], "etcd_server_has_leader").await == 0.0).then_some(()))
         .await;
 }
@@ -136,7 +136,7 @@ async fn expect_failed_puts(member: &Member) {
 
 async fn failed_requests_without_a_quorum(program: PathBuf) {
     let mut cluster = start(plan(program, 3, &[])).await;
-    cluster.members[1..].iter_mut().for_each(Member::kill);
+    cluster.members[1..].iter_mut().for_each(Member::crash);
     expect_failed_puts(&cluster.members[0]).await;
 }
 

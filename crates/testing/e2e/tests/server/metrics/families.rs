@@ -57,10 +57,7 @@ async fn busy() -> Cluster {
     client.range(RangeRequest { key: "k1".into(), ..RangeRequest::default() }).await.expect("a range");
     cluster.members[away].start();
     cluster.leader().await;
-    testkit::until("the member has caught up from a snapshot", async || {
-        cluster.members[away].output().contains("applied snapshot").then_some(())
-    })
-    .await;
+    cluster.members[away].logged("applied snapshot").await;
     cluster.wait_until_consistent().await;
     let alarm = AlarmRequest { action: 1, member_id: cluster.id(leader).await, alarm: 1 };
     client.alarm(alarm).await.expect("an alarm is raised");

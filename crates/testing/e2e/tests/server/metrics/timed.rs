@@ -16,7 +16,7 @@ async fn proposals_whose_clients_time_out_count_as_failed() {
     let mut cluster = Cluster::start("metrics-given-up", 3, &ELECTIONS).await;
     let left = cluster.leader().await;
     for other in cluster.others(left) {
-        cluster.members[other].kill();
+        cluster.members[other].crash();
     }
     let member = &cluster.members[left];
     let before = Page::of(member).await.expect("the process is running").value(FAILED).expect("the metric exists");

@@ -72,26 +72,24 @@ async fn a_profile_names_functions() {
     assert!(get(port, "/debug/pprof/profile?seconds=1").await.status.is_success());
 }
 
-/// The log records with this message.
-fn records(member: &Member, message: &str) -> Vec<Value> {
-    let records = member.output();
-    let records = records.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    records.filter(|record| record["msg"] == message).collect()
+/// Waits for the first record with this message and this value in a field.
+async fn record(member: &Member, message: &str, field: &str, value: &str) -> Value {
+    let line = member.log.line_where(message, |line| {
+        serde_json::from_str::<Value>(line).is_ok_and(|record| record["msg"] == message && record[field] == value)
+    });
+    serde_json::from_str(&line.await).expect("a record")
 }
 
 #[tokio::test]
 async fn slow_requests_are_logged_without_values() {
     let flags = ["--warning-unary-request-duration=1ns", "--warning-apply-duration=1ns"];
-    let cluster = Cluster::start("slow-requests", 1, &flags).await;
+    let mut cluster = Cluster::start("slow-requests", 1, &flags).await;
     let member = &cluster.members[0];
     let client = member.client();
     let put = PutRequest { key: "name".into(), value: "secret".into(), ..PutRequest::default() };
     client.put(put).await.expect("a put");
     client.range(RangeRequest { key: "name".into(), ..RangeRequest::default() }).await.expect("a range");
-    let stats = until("the put is logged", async || {
-        records(member, "request stats").into_iter().find(|record| record["response type"] == "/etcdserverpb.KV/Put")
-    })
-    .await;
+    let stats = record(member, "request stats", "response type", "/etcdserverpb.KV/Put").await;
     assert_eq!(stats["level"], "warn");
     assert_eq!((&stats["request count"], &stats["response count"]), (&json!(1), &json!(0)));
     assert_eq!(stats["request content"], "key:\"name\" value_size:6");
@@ -99,11 +97,7 @@ async fn slow_requests_are_logged_without_values() {
     for field in ["start time", "time spent", "request size", "response size"] {
         assert!(!stats[field].is_null(), "{field}: {stats}");
     }
-    let applied = until("the range is logged", async || {
-        let mut logged = records(member, "apply request took too long").into_iter();
-        logged.find(|record| record["prefix"] == "read-only range ")
-    })
-    .await;
+    let applied = record(member, "apply request took too long", "prefix", "read-only range ").await;
     assert_eq!(applied["expected-duration"], "1ns");
     assert_eq!(applied["request"], "key:\"name\"");
     assert!(applied["response"].as_str().is_some_and(|text| text.starts_with("range_response_count:1 size:")));
@@ -120,7 +114,7 @@ async fn slow_requests_are_logged_without_values() {
     assert!(events.contains("request stats"), "{events}");
     member.signal(Signal::USR2);
     until("the page is gone", async || (requests().await.status == StatusCode::NOT_FOUND).then_some(())).await;
-    for output in [page, events, member.output()] {
+    for output in [page, events, cluster.members[0].terminate().await.log] {
         assert!(!output.contains("secret"), "{output}");
     }
 }

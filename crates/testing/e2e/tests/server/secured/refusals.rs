@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::path::Path;
 use testkit::certificates::Certificates;
-use testkit::{Member, TIMEOUT, in_time, until};
+use testkit::{Member, TIMEOUT, in_time};
 use tls::{Client, ClientSettings, Pair, Protocol, Stream, Trust, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -59,10 +59,7 @@ async fn expect_logged(member: &Member, purpose: Purpose, cause: &str) {
     let message = format!("rejected connection on {side} endpoint");
     let matches =
         |record: Value| record["msg"] == message && record["error"].as_str().is_some_and(|error| error.contains(cause));
-    until(&format!("{} logs {message}: {cause}", member.name), async || {
-        member.output().lines().filter_map(|line| serde_json::from_str(line).ok()).any(matches).then_some(())
-    })
-    .await;
+    member.log.line_where(&format!("{message}: {cause}"), |line| serde_json::from_str(line).is_ok_and(matches)).await;
 }
 
 fn settings(authority: &Path, pair: Option<&Pair>, version: Version) -> ClientSettings {

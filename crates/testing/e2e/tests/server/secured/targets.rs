@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use testkit::certificates::Certificates;
-use testkit::{Member, Ports, Scratch, our_program, until};
+use testkit::{Member, Ports, Scratch, our_program};
 
 /// What a port serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl Members {
             secure(member, &certificates);
             member.disable_syncs();
             member.start();
-            until("the member serves", async || member.output().contains("ready to serve").then_some(())).await;
+            member.logged("ready to serve").await;
         }
         Members { members, targets, plain, certificates, _ports: ports, _directory: directory }
     }

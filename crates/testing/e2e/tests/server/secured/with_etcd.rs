@@ -29,7 +29,7 @@ async fn works(mut cluster: Cluster) {
     for round in 0..2 {
         if round == 1 {
             let leader = cluster.leader().await;
-            cluster.members[leader].kill();
+            cluster.members[leader].crash();
             cluster.leader().await;
             cluster.members[leader].start();
             cluster.leader().await;

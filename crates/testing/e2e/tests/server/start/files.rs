@@ -4,8 +4,8 @@ use proto::etcdserverpb::MemberListRequest;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use testkit::Cluster;
 use testkit::certificates::{authority, client_tls, sign};
+use testkit::{Cluster, Stopped};
 
 /// Typical files: origin, file name, and text with placeholders for ports, directories and certificates.
 const FILES: [(&str, &str, &str); 4] = [
@@ -54,9 +54,11 @@ impl Configured {
         self.cluster.leader().await;
     }
 
-    async fn stop(&mut self) {
+    async fn stop(&mut self) -> Stopped {
         self.cluster.members[0].signal(Signal::TERM);
-        assert_eq!(self.cluster.members[0].ended().await.signal(), Some(15));
+        let stopped = self.cluster.members[0].ended().await;
+        assert_eq!(stopped.status.signal(), Some(15));
+        stopped
     }
 }
 
@@ -80,8 +82,7 @@ async fn a_member_starts_with_typical_files() {
         println!("a file that was written {written}");
         let mut configured = Configured::new(name, text);
         configured.run().await;
-        configured.stop().await;
-        let output = configured.cluster.members[0].output();
+        let output = configured.stop().await.log;
         let loaded = "loaded server configuration, other configuration command line flags and environment variables will \
                       be ignored if provided";
         assert!(output.contains(loaded), "{output}");
@@ -99,8 +100,7 @@ async fn etcd_config_file_overrides_flags() {
     let members =
         configured.cluster.client().member_list(MemberListRequest::default()).await.expect("the members").members;
     assert_eq!(members[0].name, "m1");
-    configured.stop().await;
-    let output = configured.cluster.members[0].output();
+    let output = configured.stop().await.log;
     assert!(output.contains("\"ignored\":[\"--discovery-password\",\"--name\",\"ETCD_NAME\"]"), "{output}");
     assert!(!output.contains("hunter2"), "{output}");
 }
@@ -116,8 +116,9 @@ async fn an_unusable_file_fails_the_start() {
     ] {
         configured.cluster.members[0].arguments = vec![format!("--config-file={path}")];
         configured.cluster.start_all();
-        assert_eq!(configured.cluster.members[0].ended().await.code(), Some(1));
-        let output = configured.cluster.members[0].output();
+        let stopped = configured.cluster.members[0].ended().await;
+        assert_eq!(stopped.status.code(), Some(1));
+        let output = stopped.log;
         assert!(output.lines().any(|line| line.starts_with(&message)), "{message} is missing: {output}");
     }
 }
@@ -139,8 +140,7 @@ mod with_etcd {
         // The storage version is set in the background.
         let status = async || member.status().await.filter(|status| status.storage_version == "3.7.0");
         let status = testkit::until("the storage version is set", status).await;
-        configured.stop().await;
-        let output = configured.cluster.members[0].output();
+        let output = configured.stop().await.log;
         let mut records = output.lines().filter_map(|line| serde_json::from_str::<BTreeMap<String, Value>>(line).ok());
         let record = records.rfind(|record| record.get("msg").is_some_and(|text| text == "starting an etcd server"));
         let mut record = record.unwrap_or_else(|| panic!("no record of the start: {output}"));

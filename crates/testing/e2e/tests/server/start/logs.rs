@@ -29,7 +29,7 @@ async fn the_journal_gets_every_record() {
     assert_eq!(fields, ["PRIORITY", "MESSAGE", "PACKAGE", "SYSLOG_IDENTIFIER"]);
     assert!(entry.starts_with("PRIORITY=6\nMESSAGE={\"level\":\"info\""), "{entry}");
     assert!(entry.ends_with("SYSLOG_IDENTIFIER=etcd\n"), "{entry}");
-    assert!(!cluster.members[0].output().contains("ready to serve"), "standard error stays empty");
+    assert!(!cluster.members[0].terminate().await.log.contains("ready to serve"), "standard error stays empty");
 }
 
 #[tokio::test]
@@ -39,8 +39,9 @@ async fn without_a_journal_a_member_does_not_start() {
     let mut cluster = Cluster::plan("no-journal", 1, &["--log-outputs=systemd/journal"]);
     cluster.members[0].environment.push(("QUORATE_JOURNAL_SOCKET".to_owned(), socket.display().to_string()));
     cluster.start_all();
-    assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-    assert!(cluster.members[0].output().contains("can't find journal"), "{}", cluster.members[0].output());
+    let stopped = cluster.members[0].ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    assert!(stopped.log.contains("can't find journal"), "{}", stopped.log);
 }
 
 #[tokio::test]
@@ -67,14 +68,16 @@ async fn a_full_log_file_is_rotated_and_compressed() {
 
 #[tokio::test]
 async fn signals_change_the_level() {
-    let cluster = Cluster::start("log-level", 1, &["--log-level=warn"]).await;
+    let mut cluster = Cluster::start("log-level", 1, &["--log-level=warn"]).await;
+    assert!(!cluster.members[0].terminate().await.log.contains("\"level\":\"info\""));
+
+    cluster.start_all();
+    cluster.leader().await;
     let member = &cluster.members[0];
-    let logged = |fragment: &str| member.output().contains(fragment);
-    assert!(!logged("\"level\":\"info\""));
     let changes = [(Signal::USR1, "\"log-level\":\"debug\""), (Signal::USR2, "\"log-level\":\"warn\"")];
     for (signal, fragment) in changes {
         member.signal(signal);
-        until("the change is logged", async || logged(fragment).then_some(())).await;
+        member.logged(fragment).await;
     }
     assert!(member.status().await.is_some(), "it serves as before");
 }

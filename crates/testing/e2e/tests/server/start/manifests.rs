@@ -116,6 +116,6 @@ async fn a_member_starts_with_common_manifests() {
         member.start();
         cluster.leader().await;
         cluster.members[0].signal(Signal::TERM);
-        assert_eq!(cluster.members[0].ended().await.signal(), Some(15), "{origin}");
+        assert_eq!(cluster.members[0].ended().await.status.signal(), Some(15), "{origin}");
     }
 }

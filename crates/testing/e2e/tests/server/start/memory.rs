@@ -3,7 +3,7 @@
 use rustix::process::geteuid;
 use rustix::thread::{CapabilitySet, capabilities, remove_capability_from_bounding_set, set_capabilities};
 use std::path::PathBuf;
-use testkit::Cluster;
+use testkit::{Cluster, Stopped};
 
 /// Whether this thread may lock memory whatever its limit is.
 fn is_privileged() -> bool {
@@ -33,8 +33,8 @@ fn a_limit_on_locked_memory_fails_the_start() {
             member.start();
         });
     });
-    assert_eq!(member.wait().code(), Some(1));
-    let output = member.output();
+    let Stopped { status, log: output, .. } = member.wait();
+    assert_eq!(status.code(), Some(1));
     assert!(output.contains("the limit on locked memory (RLIMIT_MEMLOCK) is 65536 bytes"), "{output}");
 }
 

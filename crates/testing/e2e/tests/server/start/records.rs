@@ -1,6 +1,5 @@
 //! The log records of startup and shutdown, with the messages and fields that tools and etcd's tests wait for.
 
-use rustix::process::Signal;
 use serde_json::Value;
 use testkit::Cluster;
 
@@ -48,12 +47,10 @@ async fn the_log_is_appended_to_all_outputs() {
     cluster.members[0].flags(&["--log-outputs", &outputs]);
     cluster.start_all();
     cluster.leader().await;
-    cluster.members[0].signal(Signal::TERM);
-    cluster.members[0].ended().await;
+    let output = cluster.members[0].terminate().await.log;
     let [one, two] = files.map(|file| std::fs::read_to_string(file).expect("it was written"));
     assert_eq!(one, format!("from before\n{two}"));
     // Records of different threads may reach standard error and the files in a different order.
-    let output = cluster.members[0].output();
     let mut lines = [&two, &output].map(|text| text.lines().collect::<Vec<_>>());
     lines.iter_mut().for_each(|lines| lines.sort_unstable());
     assert_eq!(lines[0], lines[1]);
@@ -61,8 +58,9 @@ async fn the_log_is_appended_to_all_outputs() {
 
     let mut refused = Cluster::plan("log-nowhere", 1, &["--log-outputs=/dev/null/a.log"]);
     refused.start_all();
-    assert_eq!(refused.members[0].ended().await.code(), Some(1));
-    let output = refused.members[0].output();
+    let stopped = refused.members[0].ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    let output = stopped.log;
     assert!(output.contains("open sink") && output.contains("Not a directory"), "{output}");
 }
 
@@ -78,11 +76,8 @@ async fn startup_and_shutdown_log_etcds_messages() {
     ];
     let mut cluster = Cluster::start("records", 1, &flags).await;
     // A member serves before it logs this record.
-    let is_notified = async || cluster.members[0].output().contains("successfully notified init daemon").then_some(());
-    testkit::until("the start is complete", is_notified).await;
-    cluster.members[0].signal(Signal::TERM);
-    cluster.members[0].ended().await;
-    let output = cluster.members[0].output();
+    cluster.members[0].logged("successfully notified init daemon").await;
+    let output = cluster.members[0].terminate().await.log;
     let records: Vec<Value> =
         output.lines().map(|line| serde_json::from_str(line).expect("each line is a record")).collect();
     let mut rest = records.iter();

@@ -4,16 +4,15 @@
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
-use testkit::Cluster;
+use testkit::{Cluster, Stopped};
 
 #[tokio::test]
 async fn a_member_terminates_by_the_signal_that_stopped_it() {
     let mut cluster = Cluster::start("dies-of-signal", 1, &[]).await;
     for signal in [Signal::TERM, Signal::INT] {
         cluster.members[0].signal(signal);
-        let status = cluster.members[0].ended().await;
+        let Stopped { status, log: output, .. } = cluster.members[0].ended().await;
         assert_eq!(status.signal(), Some(signal.as_raw()), "{status}");
-        let output = cluster.members[0].output();
         assert!(output.lines().last().is_some_and(|line| line.contains("closed etcd server")), "{output}");
         cluster.members[0].start();
         cluster.leader().await;
@@ -43,7 +42,7 @@ async fn a_signal_during_recovery_terminates_immediately() {
         })
         .await;
         cluster.members[0].signal(signal);
-        assert_eq!(cluster.members[0].ended().await.signal(), Some(signal.as_raw()));
+        assert_eq!(cluster.members[0].ended().await.status.signal(), Some(signal.as_raw()));
     }
 }
 
@@ -82,7 +81,7 @@ mod privileged {
             .expect("the process is running");
         let first = children.trim().parse().ok().and_then(Pid::from_raw).expect("it has one child");
         kill_process(first, Signal::TERM).expect("the process can be signalled");
-        let status = cluster.members[0].ended().await;
-        assert_eq!(status.code(), Some(0), "{status}: {}", cluster.members[0].output());
+        let Stopped { status, log, .. } = cluster.members[0].ended().await;
+        assert_eq!(status.code(), Some(0), "{status}: {log}");
     }
 }

@@ -29,8 +29,9 @@ async fn a_port_can_be_shared_with_reuse_port() {
         if is_shared {
             cluster.leader().await;
         } else {
-            assert_eq!(cluster.members[0].ended().await.code(), Some(1));
-            let output = cluster.members[0].output();
+            let stopped = cluster.members[0].ended().await;
+            assert_eq!(stopped.status.code(), Some(1));
+            let output = stopped.log;
             let reason = format!("cannot listen on port {}: Address already in use", cluster.members[0].peer_port);
             assert!(output.contains(&reason), "{output}");
         }

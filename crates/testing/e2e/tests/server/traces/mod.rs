@@ -156,7 +156,7 @@ async fn a_write_without_a_quorum_shows_where_it_waited() {
     let collector = Collector::start(0).await;
     let mut cluster = Cluster::start("traces-quorum", 2, &flags(&collector.address)).await;
     let leader = cluster.leader().await;
-    cluster.members[1 - leader].kill();
+    cluster.members[1 - leader].crash();
     let fields = [("traceparent", &traceparent(1)[..]), ("grpc-timeout", "500m")];
     assert_eq!(call_with(&cluster.members[leader], &fields, path::PUT, put("a")).await, "4");
 
@@ -217,13 +217,13 @@ async fn spans_contain_no_keys_while_authentication_is_enabled() {
 async fn a_collector_that_is_down_causes_one_warning_and_gets_spans_when_it_is_back() {
     const WARNING: &str = "failed to export spans";
     let ports = Ports::reserve();
-    let single = Single::start_as(our_program(), &flags(&format!("127.0.0.1:{}", ports.port(0)))).await;
+    let mut single = Single::start_as(our_program(), &flags(&format!("127.0.0.1:{}", ports.port(0)))).await;
     single.logged("distributed tracing setup enabled").await;
     // These are more spans than one batch has.
     for _ in 0..250 {
         assert_eq!(call(&single, 1, path::PUT, put("a")).await, "0");
     }
-    until("the warning", async || single.output().contains(WARNING).then_some(())).await;
+    single.logged(WARNING).await;
 
     let collector = Collector::start(ports.port(0)).await;
     until("a trace arrives", async || {
@@ -231,7 +231,7 @@ async fn a_collector_that_is_down_causes_one_warning_and_gets_spans_when_it_is_b
         collector.trace(2).pop()
     })
     .await;
-    assert_eq!(single.output().matches(WARNING).count(), 1);
+    assert_eq!(single.cluster.members[0].terminate().await.log.matches(WARNING).count(), 1);
 }
 
 #[tokio::test]
@@ -244,6 +244,6 @@ async fn a_collector_that_never_responds_blocks_neither_requests_nor_shutdown() 
         let answer = client.call(path::PUT, &[("traceparent", &traceparent)], frame(&put("a").encode_to_vec())).await;
         assert_eq!(answer.grpc().0, "0");
     }
-    single.cluster.members[0].terminate().await;
-    assert!(single.output().contains("the tracing collector did not accept the last spans in time"));
+    let log = single.cluster.members[0].terminate().await.log;
+    assert!(log.contains("the tracing collector did not accept the last spans in time"));
 }

@@ -83,7 +83,7 @@ async fn a_ttl_ends_after_a_restart_and_during_the_nospace_alarm() {
     succeed(port, "PUT /a?ttl=2").await;
     let alarm = AlarmRequest { action: 1, member_id: member.cluster.id(0).await, alarm: 1 };
     member.client().alarm(alarm).await.expect("the alarm is raised");
-    member.cluster.kill_all();
+    member.cluster.crash_all();
     member.cluster.start_all();
     member.cluster.leader().await;
     until("the key expires", async || (v2::ask(port, "GET /a").await.status == 404).then_some(())).await;

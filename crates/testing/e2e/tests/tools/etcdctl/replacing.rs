@@ -68,7 +68,7 @@ impl Cluster {
     /// Kills a member. It is not the leader then, so no election follows.
     fn kill(&mut self, number: usize) {
         self.make_leader(1);
-        self.etcd.cluster.members[number - 1].kill();
+        self.etcd.cluster.members[number - 1].crash();
     }
 
     fn id(&self, url: &str) -> String {

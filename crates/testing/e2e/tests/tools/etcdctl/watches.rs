@@ -46,7 +46,7 @@ fn a_watch_without_a_leader_ends() {
     let mut member = Etcd::several(2, &testkit::ELECTIONS);
     let watching = Running::start(&ours(), &member.endpoint, "watch a --progress-notify");
     member.wait_for_watcher();
-    member.cluster.members[1].kill();
+    member.cluster.members[1].crash();
     let outcome = watching.end();
     assert_eq!((outcome.exit, outcome.text().as_str()), (Some(5), ""));
     let expected = "watch was canceled (etcdserver: no leader)\nError: watch is canceled by the server";

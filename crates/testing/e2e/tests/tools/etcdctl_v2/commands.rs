@@ -74,7 +74,7 @@ fn members_are_managed_and_a_dead_one_is_avoided() {
 
     let is_follower = |name: &str| list.lines().any(|line| line.contains(name) && line.ends_with("false"));
     let follower = etcd.cluster.members[1..].iter_mut().find(|member| is_follower(&member.client_url())).unwrap();
-    follower.kill();
+    follower.crash();
     let shell = shell.with("ENDPOINTS", &format!("{},{}", follower.client_url(), url(&etcd)));
     assert_eq!(shell.ok("mk a b"), "b\n");
     let health = poll(|| shell.run("cluster-health"), |ran| ran.stdout.matches("is healthy").count() == 2);

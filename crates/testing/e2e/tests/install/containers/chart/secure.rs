@@ -127,7 +127,8 @@ fn etcdctl(cluster: &Cluster, client: &Options, line: &str) -> Result<(), String
     let mut options = client.clone();
     options.command.extend(line.split(' ').map(str::to_owned));
     let mut container = cluster.image.launch(&options, cluster.network);
-    if container.wait().success() { Ok(()) } else { Err(container.runc.log()) }
+    let stopped = container.runc.log.wait_for_exit(&mut container.runc.process);
+    if stopped.status.success() { Ok(()) } else { Err(stopped.log) }
 }
 
 /// Connects to a port of a pod. Returns curl's trace, which has the subject of the certificate that is served.

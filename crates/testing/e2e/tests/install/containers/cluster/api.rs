@@ -7,7 +7,6 @@ use crate::tools::Daemon;
 use serde_json::{Deserializer, Value};
 use std::path::Path;
 use testkit::command::succeed;
-use testkit::poll;
 
 /// The default address of the proxy, in the network namespace of the control plane.
 const PROXY: &str = "http://127.0.0.1:8001";
@@ -20,7 +19,7 @@ pub struct Api<'a> {
 impl<'a> Api<'a> {
     pub fn start(node: &'a Node, log: &Path) -> Api<'a> {
         let proxy = Daemon::start(node.kubectl_command().arg("proxy"), log);
-        poll(|| proxy.log(), |log| log.contains("Starting to serve"));
+        proxy.log.block_until("Starting to serve");
         Api { host: &node.host, _proxy: proxy }
     }
 

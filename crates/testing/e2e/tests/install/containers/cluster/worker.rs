@@ -94,7 +94,8 @@ impl<'a> Worker<'a> {
     fn reap(&mut self) {
         let Some((container, _)) = &mut self.running else { return };
         let Some(status) = container.runc.process.exit_status() else { return };
-        self.state = json!({"terminated": {"exitCode": status.code().unwrap(), "message": container.runc.log_tail()}});
+        let message = container.runc.log_tail().to_string();
+        self.state = json!({"terminated": {"exitCode": status.code().unwrap(), "message": message}});
         self.remove(&format!("has ended with {status}"));
     }
 

@@ -3,7 +3,7 @@
 use crate::archive::support::*;
 use aws_lc_rs::hmac;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use testkit::{Member, Ports, http1, our_program, project_root, until};
+use testkit::{Member, Ports, http1, our_program, project_root};
 
 const ACCOUNT: &str = "quorate";
 const KEY: &[u8] = b"the key of the account";
@@ -20,7 +20,7 @@ async fn start(port: u16) -> (Member, Archive) {
     server.flags(&["--disableTelemetry", "--inMemoryPersistence"]);
     server.environment.push(("AZURITE_ACCOUNTS".into(), format!("{ACCOUNT}:{key}")));
     server.start();
-    until("Azurite has started", async || server.output().contains("successfully listens").then_some(())).await;
+    server.logged("successfully listens").await;
 
     let path = format!("/{ACCOUNT}/backups");
     let signed = format!("PUT{}x-ms-version:2023-11-03\n/{ACCOUNT}{path}\nrestype:container", "\n".repeat(12));

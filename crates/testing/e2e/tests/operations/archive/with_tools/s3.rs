@@ -46,7 +46,7 @@ impl Bucket {
             }
         }
         server.start();
-        until("MinIO has started", async || server.output().contains("API: ").then_some(())).await;
+        server.logged("API: ").await;
 
         let endpoint = format!("{}://{}", if is_secure { "https" } else { "http" }, server.endpoint());
         let mut bucket = Bucket { server, archive, ports };
@@ -129,7 +129,7 @@ async fn a_long_outage_is_unhealthy_and_a_stop_during_it_fails() {
     assert_eq!(answer.json()["health"], "false");
     assert!(archiver.metric("age_seconds").await >= 60.0);
     archiver.process.signal(rustix::process::Signal::TERM);
-    assert_eq!(archiver.process.ended().await.code(), Some(1));
+    assert_eq!(archiver.process.ended().await.status.code(), Some(1));
 }
 
 #[tokio::test]

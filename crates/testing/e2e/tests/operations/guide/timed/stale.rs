@@ -28,7 +28,7 @@ async fn only_a_file_of_the_same_history_is_replaced() {
     page.run(&format!("export ETCDCTL_ENDPOINTS={url}; {compacted}")).await;
     let own = "export ETCDCTL_ENDPOINTS=10.0.0.1:2379";
     page.run(&format!("{own}; etcdctl put k 1; etcdctl snapshot save own.db; etcdctl put k 2")).await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     until("m1 has no leader", async || cluster.members[0].status().await.filter(|it| it.leader == 0)).await;
     page.run(&format!("{own}; for name in own other unknown; do etcdctl snapshot save $name.db; done")).await;
     assert_eq!(page.run("echo *.kept-*").await, "other.db.kept-1 unknown.db.kept-1 unknown.db.kept-2\n");

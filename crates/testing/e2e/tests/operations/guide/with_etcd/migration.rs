@@ -5,7 +5,7 @@ use crate::guide::{has, put};
 use crate::import::refused;
 use std::path::PathBuf;
 use testkit::manual::advised;
-use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, until};
+use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program};
 
 const V2_TLS: &str = "--ca-file ca.pem --cert-file client.pem --key-file client-key.pem";
 
@@ -91,8 +91,8 @@ async fn a_migration_is_checked_and_finished() {
     cluster.members[0].terminate().await;
     page.run_at(&mut cluster.members[0], &page.commands("Before you begin")[0]).await;
     start_as(&mut cluster, our_program()).await;
-    let held = async || Some(cluster.members[0].output()).filter(|log| log.contains("the cluster version is held"));
-    page.run(advised(&until("the advice", held).await, "migration finish")).await;
+    let held = cluster.members[0].logged("the cluster version is held").await;
+    page.run(advised(&held, "migration finish")).await;
     let (Ok(status) | Err(status)) = page.try_run("etcdctl migration status").await;
     assert!(status.contains("3.7") && !status.contains("3.5"), "{status}");
 }

@@ -28,7 +28,7 @@ async fn a_member_that_is_lost_unknown_or_moved() {
     cluster.make_leader(0).await;
     put(&cluster.client(), "before").await;
     cluster.wait_for_membership().await;
-    cluster.members[2].kill();
+    cluster.members[2].crash();
     page.run("rm -r m3").await;
     let lost = refused(&mut cluster.members[2]).await;
     change(&page, advised(&lost, "member remove")).await;
@@ -46,7 +46,7 @@ async fn a_member_that_is_lost_unknown_or_moved() {
     let url = format!("https://127.0.0.1:{}", cluster.ports.port(7));
     member.flags(&["--listen-peer-urls", &url, "--initial-advertise-peer-urls", &url]);
     member.start();
-    let output = until("the advice", async || Some(member.output()).filter(|log| log.contains("member update"))).await;
+    let output = member.logged("member update").await;
     change(&page, advised(&output, "member update")).await;
     expect_data(&mut cluster).await;
     assert!(page.run("etcdctl member list").await.contains(&url));
@@ -78,8 +78,7 @@ async fn moving_the_log_and_exporting() {
     expect_data(&mut cluster).await;
 
     let member = &mut cluster.members[0];
-    member.terminate().await;
-    let output = member.output();
+    let output = member.terminate().await.log;
     let imported = output.lines().find(|line| line.contains("took over")).expect("the import is logged");
     assert!(page.run(advised(imported, "export")).await.contains("Start etcd"));
     expect_data(&mut cluster).await;
@@ -103,7 +102,7 @@ async fn a_downgrade_and_a_discovery_service_without_a_size() {
     page.environment.push(("ETCDCTL_ENDPOINTS".to_owned(), member.endpoint()));
     page.run(advised(&refused(member).await, "etcdctl put")).await;
     member.start();
-    until("it waits for the others", async || member.output().contains("waiting for peers").then_some(())).await;
+    member.logged("waiting for peers").await;
 }
 
 #[tokio::test]
@@ -155,7 +154,7 @@ async fn moved_and_linked_directories_and_the_note_of_the_guard() {
     put(&cluster.client(), "before").await;
     let member = &mut cluster.members[0];
     page.run("mv m1 moved").await;
-    let output = until("the advice", async || Some(member.output()).filter(|log| log.contains("`mv -T"))).await;
+    let output = member.logged("`mv -T").await;
     page.run(advised(&output, "mv")).await;
     page.run("$(grep -o 'etcdctl .*' m1/member/README.txt)").await;
     member.terminate().await;

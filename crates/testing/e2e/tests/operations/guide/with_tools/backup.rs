@@ -18,10 +18,10 @@ async fn without_a_quorum_a_certificate_or_a_restart_allows_a_backup() {
     let (mut cluster, page) = secured::start(Cluster::plan("secured-minority", 2, &testkit::ELECTIONS)).await;
     // After a crash, a member that may have missed the commit of `auth enable` waits for a quorum.
     page.run("etcdctl put last write").await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     let as_root = "unset ETCDCTL_USER; ETCDCTL_CERT=root.pem ETCDCTL_KEY=root-key.pem etcdctl snapshot save backup.db";
     assert!(page.run(as_root).await.contains("may be stale"));
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     cluster.members[0].start();
     assert!(page.run(&page.commands("Back up with TLS and users")[0]).await.contains("has no leader"));
 }

@@ -175,7 +175,7 @@ impl Site {
     }
 
     async fn lose(&mut self) {
-        self.cluster.kill_all();
+        self.cluster.crash_all();
         self.run("rm -r hosts").await;
     }
 

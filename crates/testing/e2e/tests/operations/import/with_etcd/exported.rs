@@ -51,7 +51,7 @@ async fn there_and_back(title: &str, real: PathBuf, release: &str) {
     let alarm = AlarmRequest { action: AlarmAction::Activate.into(), member_id: 5, alarm: AlarmType::Nospace.into() };
     client.alarm(alarm).await.expect("an alarm");
     let before = state(&cluster).await;
-    cluster.kill_all();
+    cluster.crash_all();
 
     cluster.members[0].arguments.pop();
     cluster.members[0].program = real;
@@ -85,7 +85,7 @@ async fn etcd_exits_on_a_created_or_restored_directory() {
     let (backup, endpoint) = (created.directory.join("backup.db"), created.members[0].client_url());
     let mut etcdctl = command::new(testkit::ours("etcdctl"));
     command::succeed(etcdctl.args(["--endpoints", &endpoint, "snapshot", "save"]).arg(&backup), b"");
-    created.kill_all();
+    created.crash_all();
     let restored = Cluster::plan("guard-restored", 1, &[]);
     restore(&restored, 0, "anew", &backup, None, 0);
     for mut cluster in [created, restored] {

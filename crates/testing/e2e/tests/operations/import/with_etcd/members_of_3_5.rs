@@ -53,7 +53,7 @@ async fn after_promotions_and_an_update() {
         cluster.members[number].logged("the member list in etcd's database is stale").await;
     }
     // The two have a majority only as voters.
-    cluster.members[1].kill();
+    cluster.members[1].crash();
     cluster.leader().await;
 }
 
@@ -72,7 +72,7 @@ async fn in_a_snapshot() {
     cluster.members[3].start();
     cluster.leader().await;
     assert_eq!(list(&cluster, 3).await, list(&cluster, 0).await);
-    assert!(cluster.members[..3].iter().any(|member| member.output().contains("sending merged snapshot")));
+    cluster.any_logged("the snapshot", |line| line.contains("sending merged snapshot")).await;
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn after_a_forced_new_cluster() {
     let database = cluster.members[0].data.join("member/snap/db");
     let has_key = async || std::fs::read(&database).ok()?.windows(5).any(|bytes| bytes == b"\x0a\x03key").then_some(());
     until("the database has the key", has_key).await;
-    cluster.kill_all();
+    cluster.crash_all();
     cluster.members[0].flags(&["--force-new-cluster"]);
     cluster.members[0].start();
     let expected = list(&cluster, 0).await;

@@ -52,7 +52,7 @@ async fn with_an_uninstalled_leader_snapshot() {
     let mut caught = None;
     for _ in 0..STARTS_MAX {
         load.wait_for_writes(50).await;
-        cluster.members[away].kill();
+        cluster.members[away].crash();
         std::fs::copy(&database, &old).expect("a database can be copied");
         load.wait_for_writes(400).await;
         cluster.members[away].start();
@@ -64,7 +64,7 @@ async fn with_an_uninstalled_leader_snapshot() {
     let caught = caught.expect("a snapshot is caught in one of many starts");
     testkit::until("the follower has caught up", async || cluster.members[away].status().await).await;
     load.wait_for_writes(100).await;
-    cluster.kill_all();
+    cluster.crash_all();
     let acknowledged = load.stop().await;
     let last = cluster.members[away].data.join("member/snap").join(caught.file_name().expect("a file"));
     std::fs::rename(&old, &database).expect("the rename succeeds");
@@ -74,14 +74,11 @@ async fn with_an_uninstalled_leader_snapshot() {
     let whole = cluster.members[away].data.clone();
     let copy = cluster.directory.join("copy");
     command::copy(&whole, &copy);
-    let offset = cluster.members[away].output().len();
+    let log = cluster.members[away].log.rest();
     cluster.members[away].start();
-    testkit::until("etcd recovers from the snapshot", async || {
-        let output = &cluster.members[away].output()[offset..];
-        (output.contains("Recovering from snapshot backend") && output.contains("starting etcd server")).then_some(())
-    })
-    .await;
-    cluster.members[away].kill();
+    log.line("Recovering from snapshot backend").await;
+    log.line("starting etcd server").await;
+    cluster.members[away].crash();
     std::fs::remove_dir_all(&whole).expect("it can be removed");
     std::fs::rename(&copy, &whole).expect("the rename succeeds");
 
@@ -110,7 +107,7 @@ async fn with_an_uninstalled_first_snapshot() {
     cluster.client_of(&[0]).member_add_as_learner(learner).await.expect("a learner");
     cluster.members[1].start();
     cluster.leader().await;
-    cluster.members[1].kill();
+    cluster.members[1].crash();
 
     let names = std::fs::read_dir(&dir).expect("a directory").flatten().map(|entry| entry.file_name());
     let index =

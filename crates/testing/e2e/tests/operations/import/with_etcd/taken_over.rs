@@ -48,8 +48,9 @@ async fn after_a_graceful_shutdown() {
         *argument = moved.iter().fold(argument.clone(), |text, (from, to)| text.replace(from, to));
     }
     early.start();
-    assert_eq!(early.ended().await.code(), Some(1));
-    assert!(early.output().contains("in use by a running etcd"), "{}", early.output());
+    let stopped = early.ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    assert!(stopped.log.contains("in use by a running etcd"), "{}", stopped.log);
 
     cluster.members[0].signal(Signal::TERM);
     cluster.members[0].ended().await;
@@ -80,7 +81,7 @@ async fn recovered_by_etcd(cluster: &mut Cluster) -> Acknowledged {
     cluster.leader().await;
     let all = RangeRequest { key: "load/".into(), range_end: "load0".into(), ..RangeRequest::default() };
     let found = cluster.client().range(all).await.expect("a range").kvs;
-    cluster.kill_all();
+    cluster.crash_all();
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(&copy, &data)).expect("the copy is put back");
     found.into_iter().map(|kv| (String::from_utf8_lossy(&kv.key).into_owned(), kv.mod_revision)).collect()
 }
@@ -92,7 +93,7 @@ async fn killed(title: &str, real: PathBuf) {
         cluster.leader().await;
         let load = Load::start(&cluster, "load", 8, &[0]);
         load.wait_for_writes(300 + 70 * round).await;
-        cluster.members[0].kill();
+        cluster.members[0].crash();
         load.stop().await;
         let recovered = recovered_by_etcd(&mut cluster).await;
         switch_to_quorate(&mut cluster.members[0]);
@@ -129,20 +130,21 @@ async fn with_its_log_on_another_disk() {
     cluster.leader().await;
     let load = Load::start(&cluster, "load", 8, &[0]);
     load.wait_for_writes(300).await;
-    cluster.members[0].kill();
+    cluster.members[0].crash();
     let acknowledged = load.stop().await;
     // As if the flag had been added later, leaving a copy of the log in the data directory.
     let old = cluster.members[0].data.join("member/wal");
     command::copy(&wal, &old);
     for _ in 0..2 {
         switch_to_quorate(&mut cluster.members[0]);
+        let log = cluster.members[0].log.rest();
         cluster.start_all();
         cluster.leader().await;
         expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
-        cluster.members[0].logged(IMPORTED).await;
-        cluster.members[0].kill();
+        let output = log.through("the end of the start", |line| line.contains("ready to serve")).await;
+        assert_eq!(output.matches(IMPORTED).count(), 1);
+        cluster.members[0].crash();
     }
-    assert_eq!(cluster.members[0].output().matches(IMPORTED).count(), 1);
     assert!(wal.join("log").is_dir());
 }
 
@@ -156,7 +158,7 @@ async fn one_of_three_while_the_others_run() {
         cluster.make_leader(0).await;
         let load = Load::start(&cluster, &format!("leads-{leads}"), 4, &[0, 1, 2]);
         load.wait_for_writes(500).await;
-        cluster.members[number].kill();
+        cluster.members[number].crash();
         load.wait_for_writes(100).await;
         switch_to_quorate(&mut cluster.members[number]);
         // It catches up as a Quorate member.

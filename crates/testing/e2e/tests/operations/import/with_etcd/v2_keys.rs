@@ -38,14 +38,12 @@ async fn import_and_join(title: &str, snapshot: bool) {
     cluster.members[1].flags(&["--discard-v2-keys"]);
     cluster.members[1].start();
     cluster.leader().await;
-    assert_eq!(cluster.members[0].output().contains("sending merged snapshot"), snapshot);
 
     v2::succeed(cluster.members[0].client_port, "PUT /a value=later").await;
-    let warns = async || cluster.members[1].output().contains("that this member does not keep").then_some(());
-    until("the member warns of a later write", warns).await;
+    cluster.members[1].logged("that this member does not keep").await;
 
     let member = &mut cluster.members[0];
-    member.terminate().await;
+    assert_eq!(member.terminate().await.log.contains("sending merged snapshot"), snapshot);
     let before = files(&member.data);
     expect_etcdutl(member, &["import", "--dry-run"], 1, "etcd has 3 keys of API version 2");
     expect_etcdutl(member, &["import", "--dry-run", "--discard-v2-keys"], 0, "can be imported");

@@ -13,11 +13,10 @@ async fn wait_for_the_survivor(title: &str, flags: &[&str], told: usize) -> Five
     five.members[..4].iter_mut().for_each(wipe);
     for member in &mut five.members[..told] {
         member.start();
-        member.ended().await;
-        assert!(member.output().contains(HAS_RUN));
+        assert!(member.ended().await.log.contains(HAS_RUN));
     }
     five.cut_off(&[4]);
-    five.members[..4].iter().for_each(|member| std::fs::remove_file(&member.log).expect("the log exists"));
+    five.members[..4].iter_mut().for_each(testkit::Member::clear_log);
     five.run(0..4);
     logged(&five.members[..2], "\"awaited\":\"m5\"").await;
     logged(&five.members, "no leader").await;
@@ -30,8 +29,7 @@ async fn a_strict_majority_waits_for_the_only_survivor() {
     let mut five = wait_for_the_survivor("partitions-strict", &["--strict-first-start"], 0).await;
     five.heal();
     for member in &mut five.members[..4] {
-        member.ended().await;
-        assert!(member.output().contains(HAS_RUN));
+        assert!(member.ended().await.log.contains(HAS_RUN));
     }
     assert!(has(&five.members[4], "old").await);
 }
@@ -40,7 +38,7 @@ async fn a_strict_majority_waits_for_the_only_survivor() {
 #[tokio::test]
 async fn members_remember_that_they_have_run_while_the_survivor_is_forced() {
     let mut five = wait_for_the_survivor("partitions-remember", &[], 2).await;
-    five.members[4].kill();
+    five.members[4].crash();
     five.members[4].flags(&["--force-new-cluster"]);
     five.run([4]);
     let load = load_at(&five.members[4]).await;

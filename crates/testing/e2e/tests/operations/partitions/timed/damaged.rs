@@ -17,7 +17,7 @@ async fn lose_the_tail(title: &str, timeout: &str, harm: fn(&Path)) -> Five {
     damage::copy(&data.join("member/store"), &store);
     five.members[2].signal(Signal::CONT);
     put(&five.members[1], "last").await;
-    five.members[2..].iter_mut().for_each(Member::kill);
+    five.members[2..].iter_mut().for_each(Member::crash);
     harm(&data);
     damage::copy(&store, &data.join("member/store"));
     // After a kill, they may not know that the write is committed.
@@ -38,7 +38,7 @@ fn cut_the_log(data: &Path) {
 }
 
 async fn expect_salvage_to_report_a_loss(five: &mut Five) {
-    five.members[2..].iter_mut().for_each(Member::kill);
+    five.members[2..].iter_mut().for_each(Member::crash);
     etcdutl(five, "salvage m3 m4 m5 --output salvaged.db").await.expect(1, &["the end of the write-ahead log"]);
     five.run(2..5);
 }
@@ -73,7 +73,7 @@ async fn a_majority_that_stops_waiting_reports_the_loss_and_the_minority_keeps_t
     for (number, member) in five.members.iter().enumerate() {
         assert_eq!(has(member, "last").await, number < 2);
     }
-    five.kill_all();
+    five.crash_all();
     etcdutl(&five, "compare m1 m2 m3 m4 m5").await.expect(1, &["two histories", "up to revision 1."]);
 }
 
@@ -105,8 +105,9 @@ async fn a_member_that_is_cut_off_refuses_a_foreign_store_and_repairs_its_own() 
         five.cut_off(minority);
         five.run([0]);
         let member = &mut five.members[0];
-        assert_eq!(member.ended().await.code(), Some(1));
-        assert!(member.log_tail(1).contains("different histories"), "{}", member.log_tail(1));
+        let stopped = member.ended().await;
+        assert_eq!(stopped.status.code(), Some(1));
+        assert!(stopped.tail(1).contains("different histories"), "{}", stopped.tail(1));
         damage::find(&member.data, Log::Revisions, b"foreignforeign");
     }
     damage::copy(&own, &store);

@@ -18,13 +18,14 @@ async fn a_copy_of_the_configuration_does_not_replace_a_member_that_is_cut_off()
     copy.flags(&["--listen-client-urls", &copy.client_url()]);
     copy.start();
     logged(std::slice::from_ref(&copy), "the requester does not answer at the peer URLs").await;
-    five.members[0].kill();
+    five.members[0].crash();
     five.run([0]);
     refuse_writes(&five.members[..2]).await;
 
     five.heal();
-    assert_eq!(copy.ended().await.code(), Some(1));
-    assert!(copy.log_tail(1).contains("a member is still running at"), "{}", copy.log_tail(5));
+    let stopped = copy.ended().await;
+    assert_eq!(stopped.status.code(), Some(1));
+    assert!(stopped.tail(1).contains("a member is still running at"), "{}", stopped.tail(5));
     expect_load(load, &five.members).await;
     assert_eq!((five.id(0).await, roles(&five.members[4]).await), (id, before));
 }

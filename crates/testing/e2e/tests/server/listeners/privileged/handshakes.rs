@@ -45,6 +45,7 @@ async fn unfinished_handshakes_do_not_block_other_clients() {
     assert!(has(&mut after, "9000").await);
     put(&mut before, "the end").await;
     cluster.members[0].logged("closing the oldest").await;
-    let output = cluster.members[0].output();
+    drop(connections);
+    let output = cluster.members[0].terminate().await.log;
     assert_eq!(output.matches("closing the oldest").count(), 1, "{output}");
 }

@@ -81,8 +81,7 @@ async fn another_url_or_program_may_have_the_port_in_ipv6() {
     cluster.leader().await;
     assert!(is_dual_stack(port).await);
     assert_eq!(http1::get(METRICS_PORT, "/metrics").await.status, 200);
-    cluster.members[0].logged("cannot listen on both IPv4 and IPv6").await;
-    assert_eq!(cluster.members[0].output().matches("cannot listen on both IPv4 and IPv6").count(), 1);
+    assert_eq!(cluster.members[0].terminate().await.log.matches("cannot listen on both IPv4 and IPv6").count(), 1);
 }
 
 #[tokio::test]
@@ -94,6 +93,5 @@ async fn the_log_names_an_ipv4_client_by_its_ipv4_address() {
     cluster.start_all();
     cluster.leader().await;
     let _rejected = http1::try_get(METRICS_PORT, "/metrics").await;
-    let is_logged = async || cluster.members[0].output().contains("\"remote-addr\":\"127.0.0.1:").then_some(());
-    until("the rejection is logged", is_logged).await;
+    cluster.members[0].logged("\"remote-addr\":\"127.0.0.1:").await;
 }
