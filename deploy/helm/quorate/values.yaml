@@ -58,7 +58,7 @@ restore:
 
 # Kubernetes does not let these change after the installation.
 persistence:
-  # The default quota of 2 GiB needs 6 GB.
+  # Raise this if the data may come close to the default quota: see docs/reference/limits.md#disk-space.
   size: 8Gi
   storageClass: ""
 
