@@ -55,6 +55,10 @@ pub fn on_panic(report: impl Fn() + Send + Sync + 'static) {
 /// # Errors
 /// If the thread cannot be created.
 pub fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    spawn_boxed(name, Box::new(body))
+}
+
+fn spawn_boxed(name: &str, body: Box<dyn FnOnce() + Send>) -> io::Result<()> {
     let enter = inherit();
     let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
         enter();

@@ -9,7 +9,6 @@
 
 use crate::corruption::{Adoption, Comparison, evaluate};
 use crate::ids::{Index, MemberId};
-use disk::Disk;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::collections::{BTreeMap, VecDeque};

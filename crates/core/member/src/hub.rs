@@ -41,7 +41,6 @@ mod watch;
 
 use crate::{Fault, limits};
 use bytes::Bytes;
-use disk::Disk;
 use matching::Matching;
 use proto::etcdserverpb::WatchCreateRequest;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -18,7 +18,7 @@ mod terms;
 
 use crate::Fault;
 use crate::ids::{Index, Term};
-use disk::{Disk, DiskFile, LogKind, OpenMode, SegmentHeader, SegmentWriter};
+use disk::{Disk, LogKind, OpenMode, SegmentHeader, SegmentWriter};
 use frame::Frame;
 use raft::{Append, AppendMark, HardState};
 use retained::Retained;

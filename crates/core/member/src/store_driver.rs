@@ -16,7 +16,7 @@
 use crate::core::Applied;
 use crate::ids::{Index, MemberId, RequestId};
 use crate::{Fault, boot, limits};
-use disk::{Disk, DiskFile};
+use disk::DiskFile;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use store::auth::AuthChange;

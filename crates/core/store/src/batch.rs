@@ -8,7 +8,6 @@
 //! are valid only together, and [`Bodies`] holds them in order.
 
 use bytes::{Bytes, BytesMut};
-use disk::DiskFile;
 use disk::segment::FRAME_HEADER_BYTES;
 
 use crate::chain;

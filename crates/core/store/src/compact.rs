@@ -17,8 +17,6 @@
 
 use std::fmt;
 
-use disk::Disk;
-
 use crate::dead::{Dead, Search};
 use crate::fault::Fault;
 use crate::hashes::Hashes;

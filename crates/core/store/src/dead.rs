@@ -3,8 +3,6 @@
 //! A change at or below the compacted revision makes the key's previous change dead. A deletion below it is itself dead,
 //! and its key is removed from the tree. The search reads only deletions, for their keys, and changes nothing.
 
-use disk::{Disk, DiskFile};
-
 use crate::fault::Fault;
 use crate::revision::Revision;
 use crate::revlog::log::Log;

@@ -25,8 +25,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use disk::Disk;
-
 use crate::fault::Fault;
 use crate::hash::HashKv;
 use crate::ids::Index;

@@ -3,7 +3,6 @@
 use std::iter::Peekable;
 
 use bytes::Bytes;
-use disk::{Disk, DiskFile};
 
 use crate::batch::key_of;
 use crate::event::{Event, EventKind, Events};

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bolt::ReadAt;
-use disk::Disk;
 
 use crate::fault::Fault;
 use crate::ids::Term;

@@ -8,7 +8,6 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use disk::DiskFile;
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 

@@ -4,7 +4,6 @@
 //! current batch, so that an entry sees the effects of earlier entries. It never writes.
 
 use bytes::Bytes;
-use disk::DiskFile;
 
 use crate::batch::Batch;
 use crate::counts::Counts;

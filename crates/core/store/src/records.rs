@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use disk::{Disk, DiskFile};
 
 use crate::batch::key_of;
 use crate::chain;

@@ -6,7 +6,6 @@
 
 use std::ops::ControlFlow;
 
-use disk::Disk;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 

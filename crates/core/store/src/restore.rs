@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use bolt::ReadAt;
-use disk::Disk;
 use proto::raftpb::ConfState;
 
 use crate::auth::{Auth, Edit};

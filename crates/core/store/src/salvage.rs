@@ -21,7 +21,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use disk::Disk;
 
 use crate::chain::Chain;
 use crate::ids::{Index, Term};

@@ -4,8 +4,6 @@
 
 use std::ops::ControlFlow;
 
-use disk::DiskFile;
-
 use crate::fault::Fault;
 use crate::keys::Scan;
 use crate::read_context::{ReadContext, Version};

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use bytes::Bytes;
-use disk::Disk;
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 use proto::raftpb::ConfState;
 

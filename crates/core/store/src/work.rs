@@ -4,7 +4,6 @@
 //! The unit is one key of a list, about a microsecond. An estimate takes logarithmic time. It does not include the bytes
 //! of the response, which have their own estimate (`response_size`).
 
-use disk::Disk;
 use proto::etcdserverpb::compare::CompareTarget;
 use proto::etcdserverpb::range_request::SortTarget;
 use proto::etcdserverpb::request_op::Request;

@@ -4,7 +4,6 @@
 //! revision, and each further one the next sub revision. An entry without changes creates no revision.
 
 use bytes::Bytes;
-use disk::DiskFile;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 
 use crate::batch::{Batch, KeyChange};

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use disk::{Disk, DiskFile, OpenMode, OsDisk, is_same_directory};
+use disk::{Disk, OpenMode, OsDisk, is_same_directory};
 use member::boot::dirs::{self, OWNER};
 
 use crate::{Error, advice};

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tls::Stream;
 use tokio::time::Instant;
 
@@ -59,15 +60,19 @@ impl Connector {
     }
 
     /// Connects and performs the TLS handshake, if any.
-    pub async fn connect(&self) -> std::result::Result<Stream, ConnectError> {
-        let deadline = Instant::now() + self.timeout;
-        let socket = self.dialer.open(deadline).await.map_err(|reason| ConnectError { reason, is_tls: false })?;
-        self.dialer.secure(socket, deadline).await.map_err(|reason| ConnectError { reason, is_tls: true })
+    pub fn connect(&self) -> BoxFuture<'_, std::result::Result<Stream, ConnectError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.timeout;
+            let socket = self.dialer.open(deadline).await.map_err(|reason| ConnectError { reason, is_tls: false })?;
+            self.dialer.secure(socket, deadline).await.map_err(|reason| ConnectError { reason, is_tls: true })
+        })
     }
 
     /// Performs the TLS handshake, if any, on a socket that a proxy has connected to the endpoint.
-    pub async fn secure(&self, socket: socket::Socket) -> std::result::Result<Stream, ConnectError> {
-        let secured = self.dialer.secure(socket, Instant::now() + self.timeout).await;
-        secured.map_err(|reason| ConnectError { reason, is_tls: true })
+    pub fn secure(&self, socket: socket::Socket) -> BoxFuture<'_, std::result::Result<Stream, ConnectError>> {
+        Box::pin(async move {
+            let secured = self.dialer.secure(socket, Instant::now() + self.timeout).await;
+            secured.map_err(|reason| ConnectError { reason, is_tls: true })
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use futures_util::future::BoxFuture;
 use http_body_util::Empty;
 use hyper::header::{DATE, HOST};
 use hyper::{Request, StatusCode};
@@ -52,18 +53,25 @@ impl Client {
     }
 }
 
-async fn get(dialer: &Dialer, host: &str, path: &str, connect_deadline: Instant) -> std::result::Result<Page, Reason> {
-    let stream = dialer.connect(connect_deadline).await?;
-    let certificate = stream.peer_certificate().and_then(|certificate| CertificateInfo::of(certificate).ok());
-    let (mut requests, driver) = http1::connect(stream, drop).await.map_err(Reason::of)?;
-    driver.detach();
-    let request = Request::get(path).header(HOST, host).body(Empty::<&[u8]>::new());
-    let response = requests.send_request(request.map_err(Reason::of)?).await.map_err(Reason::of)?;
-    if response.status() != StatusCode::OK {
-        return Err(Reason::new(format!("{path} returned {}", response.status())));
-    }
-    let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
-    let body = http1::read(response.into_body(), METRICS_BYTES_MAX, None).await.map_err(Reason::of)?;
-    let text = String::from_utf8_lossy(&body).into_owned();
-    Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)) })
+fn get<'a>(
+    dialer: &'a Dialer,
+    host: &'a str,
+    path: &'a str,
+    connect_deadline: Instant,
+) -> BoxFuture<'a, std::result::Result<Page, Reason>> {
+    Box::pin(async move {
+        let stream = dialer.connect(connect_deadline).await?;
+        let certificate = stream.peer_certificate().and_then(|certificate| CertificateInfo::of(certificate).ok());
+        let (mut requests, driver) = http1::connect(stream, drop).await.map_err(Reason::of)?;
+        driver.detach();
+        let request = Request::get(path).header(HOST, host).body(Empty::<&[u8]>::new());
+        let response = requests.send_request(request.map_err(Reason::of)?).await.map_err(Reason::of)?;
+        if response.status() != StatusCode::OK {
+            return Err(Reason::new(format!("{path} returned {}", response.status())));
+        }
+        let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
+        let body = http1::read(response.into_body(), METRICS_BYTES_MAX, None).await.map_err(Reason::of)?;
+        let text = String::from_utf8_lossy(&body).into_owned();
+        Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)) })
+    })
 }

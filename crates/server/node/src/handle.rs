@@ -35,7 +35,6 @@ use crate::settings::Settings;
 use crate::shares::Shares;
 use ::auth::{Passwords, Tokens};
 use arc_swap::ArcSwap;
-use disk::OsDisk;
 use locks::Mutex;
 use member::core::{Input, Rejection, Status};
 use member::corruption;

@@ -3,7 +3,7 @@
 //! The file has one line for each repair, oldest first: time, kind, folder and cause, separated by tabs. No decision
 //! may depend on it, because an operator may delete it.
 
-use disk::{Disk, DiskFile, OpenMode, OsDisk};
+use disk::{Disk, OpenMode, OsDisk};
 use std::io;
 use std::time::SystemTime;
 

@@ -315,8 +315,10 @@ impl Peers {
     }
 
     /// Serves peers until the future is dropped, which closes every connection. If `tls` is set, TLS is required.
-    pub async fn serve(self, listener: socket::Listener, tls: Option<TlsAcceptor>) {
-        server::serve(self.transport, listener, tls).await;
+    pub fn serve(self, listener: socket::Listener, tls: Option<TlsAcceptor>) -> BoxFuture<()> {
+        Box::pin(async move {
+            server::serve(self.transport, listener, tls).await;
+        })
     }
 
     /// Serves one connection until it closes. `address` is used in log lines.

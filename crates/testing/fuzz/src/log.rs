@@ -1,9 +1,7 @@
 //! The write-ahead log: arbitrary segment bytes, and frames with valid checksums and arbitrary content.
 
 use bytes::Bytes;
-use disk::{
-    Disk, DiskFile, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults,
-};
+use disk::{Disk, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults};
 use member::ids::{Index, MemberId, Term};
 use member::log::{Identity, Log};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState};

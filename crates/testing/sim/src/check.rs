@@ -20,7 +20,6 @@ pub mod writes;
 use crate::check::record::Record;
 use crate::model::Model;
 use auth::Decisions;
-use disk::SimDisk;
 use member::ids::Index;
 use prost::Message;
 use proto::etcdserverpb::InternalRaftRequest;

@@ -1,6 +1,6 @@
 //! Changes the files of a simulated disk from outside: damages them, copies them and puts copies back.
 
-use disk::{Disk, DiskFile, OpenMode, SegmentError, SegmentPosition, SegmentReader, SimDisk, SimFaults};
+use disk::{Disk, OpenMode, SegmentError, SegmentPosition, SegmentReader, SimDisk, SimFaults};
 use fastrand::Rng;
 use std::io;
 

@@ -1,5 +1,7 @@
 //! An opened archive, and the retries after an object that cannot be read.
 
+use futures_util::future::BoxFuture;
+
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -45,13 +47,13 @@ impl Archive {
     ///
     /// # Errors
     /// If the store fails, or has no archive.
-    pub async fn open(location: Location, options: Options) -> Result<Archive, Error> {
-        Archive::list_all(location, options, Indexes::Used).await
+    pub fn open(location: Location, options: Options) -> BoxFuture<'static, Result<Archive, Error>> {
+        Box::pin(async move { Archive::list_all(location, options, Indexes::Used).await })
     }
 
     /// Like [`Archive::open`], but asks the store for every name, so that each missing object is known.
-    pub async fn open_thoroughly(location: Location, options: Options) -> Result<Archive, Error> {
-        Archive::list_all(location, options, Indexes::Ignored).await
+    pub fn open_thoroughly(location: Location, options: Options) -> BoxFuture<'static, Result<Archive, Error>> {
+        Box::pin(async move { Archive::list_all(location, options, Indexes::Ignored).await })
     }
 
     async fn list_all(location: Location, options: Options, indexes: Indexes) -> Result<Archive, Error> {
@@ -202,10 +204,14 @@ impl Archive {
 }
 
 /// The highest revision that a location has of a cluster id and of the clusters restored from it, or 0. It needs no key.
-pub async fn last_revision(location: &Location, cluster: u64) -> Result<i64, Error> {
-    let mut catalog = Catalog::list(location, ROOT, Indexes::Used, &|_| true).await?;
-    catalog.read_records(location).await?;
-    let own =
-        catalog.timelines.values().filter(|it| it.id.cluster == cluster || catalog.founder(it.id.cluster) == cluster);
-    Ok(own.map(Timeline::last_revision).max().unwrap_or(0))
+pub fn last_revision(location: &Location, cluster: u64) -> BoxFuture<'_, Result<i64, Error>> {
+    Box::pin(async move {
+        let mut catalog = Catalog::list(location, ROOT, Indexes::Used, &|_| true).await?;
+        catalog.read_records(location).await?;
+        let own = catalog
+            .timelines
+            .values()
+            .filter(|it| it.id.cluster == cluster || catalog.founder(it.id.cluster) == cluster);
+        Ok(own.map(Timeline::last_revision).max().unwrap_or(0))
+    })
 }

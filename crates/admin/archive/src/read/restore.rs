@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::future::OptionFuture;
 
 use super::archive::Archive;
@@ -49,25 +50,33 @@ impl Archive {
     /// revision, because the changes since the snapshot could exceed the quota.
     ///
     /// A lease gets `fallback_ttl` if its own is unknown.
-    pub async fn restore(&mut self, target: Target, output: &Path, fallback_ttl: Duration) -> Result<Restored, Error> {
-        let exists = || Error::Unavailable(format!("{} exists: give another --output, or remove it", output.display()));
-        if output.symlink_metadata().is_ok() {
-            return Err(exists());
-        }
-        let dir = output.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        File::open(dir).map_err(Error::file("open the directory", dir))?;
-        let partial = tempfile::Builder::new().prefix("archive-restore-").suffix(".part").tempfile_in(dir);
-        let partial = partial.map_err(Error::file("create a file in", dir))?;
-        let file = Arc::new(partial.as_file().try_clone().map_err(Error::file("write", output))?);
-        let restored = self.restore_into(target, (&file, output), fallback_ttl).await?;
-        (self.fetcher.progress)("syncing the snapshot".to_owned());
-        blocking(move || file.sync_all()).await.map_err(Error::file("write", output))?;
-        partial.persist_noclobber(output).map_err(|failed| match failed.error.kind() {
-            ErrorKind::AlreadyExists => exists(),
-            _ => Error::file("write", output)(failed.error),
-        })?;
-        File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::file("sync", dir))?;
-        Ok(restored)
+    pub fn restore<'a>(
+        &'a mut self,
+        target: Target,
+        output: &'a Path,
+        fallback_ttl: Duration,
+    ) -> LocalBoxFuture<'a, Result<Restored, Error>> {
+        Box::pin(async move {
+            let exists =
+                || Error::Unavailable(format!("{} exists: give another --output, or remove it", output.display()));
+            if output.symlink_metadata().is_ok() {
+                return Err(exists());
+            }
+            let dir = output.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+            File::open(dir).map_err(Error::file("open the directory", dir))?;
+            let partial = tempfile::Builder::new().prefix("archive-restore-").suffix(".part").tempfile_in(dir);
+            let partial = partial.map_err(Error::file("create a file in", dir))?;
+            let file = Arc::new(partial.as_file().try_clone().map_err(Error::file("write", output))?);
+            let restored = self.restore_into(target, (&file, output), fallback_ttl).await?;
+            (self.fetcher.progress)("syncing the snapshot".to_owned());
+            blocking(move || file.sync_all()).await.map_err(Error::file("write", output))?;
+            partial.persist_noclobber(output).map_err(|failed| match failed.error.kind() {
+                ErrorKind::AlreadyExists => exists(),
+                _ => Error::file("write", output)(failed.error),
+            })?;
+            File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::file("sync", dir))?;
+            Ok(restored)
+        })
     }
 
     /// Like [`Archive::restore`], into a temporary file without a name.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use offline::Backup;
 use proto::mvccpb::KeyValue;
 
@@ -31,22 +32,26 @@ enum Kind {
 
 impl Source {
     /// Opens a location, or a snapshot file, whose hash is checked.
-    pub async fn open(text: &str, credentials: Credentials, options: Options) -> Result<Source, Error> {
-        let path = Path::new(text).to_owned();
-        if !path.is_file() {
-            return Ok(Source(Kind::Archive(Archive::open(Location::open(text, credentials)?, options).await?.into())));
-        }
-        (options.progress)("reading the snapshot".to_owned());
-        let rows = blocking(move || {
-            let backup = Backup::new(File::open(&path).map_err(Error::file("open", &path))?, &path)?;
-            backup.check_hash(&path)?;
-            Rows::new(backup, None, None, &path)
-        });
-        let rows = rows.await.map_err(|error| match error {
-            Error::Data(why) => Error::Data(format!("{text} is not an intact snapshot file: {why}")),
-            other => other,
-        })?;
-        Ok(Source(Kind::File(Arc::new(rows))))
+    pub fn open(text: &str, credentials: Credentials, options: Options) -> LocalBoxFuture<'_, Result<Source, Error>> {
+        Box::pin(async move {
+            let path = Path::new(text).to_owned();
+            if !path.is_file() {
+                return Ok(Source(Kind::Archive(
+                    Archive::open(Location::open(text, credentials)?, options).await?.into(),
+                )));
+            }
+            (options.progress)("reading the snapshot".to_owned());
+            let rows = blocking(move || {
+                let backup = Backup::new(File::open(&path).map_err(Error::file("open", &path))?, &path)?;
+                backup.check_hash(&path)?;
+                Rows::new(backup, None, None, &path)
+            });
+            let rows = rows.await.map_err(|error| match error {
+                Error::Data(why) => Error::Data(format!("{text} is not an intact snapshot file: {why}")),
+                other => other,
+            })?;
+            Ok(Source(Kind::File(Arc::new(rows))))
+        })
     }
 
     /// Whether it is a snapshot file.
@@ -92,43 +97,56 @@ impl Source {
     }
 
     /// The keys that a function selects, in order. Only these are held in memory.
-    pub async fn selected_keys(&mut self, selects: Selection, target: Target) -> Result<(Vec<KeyValue>, Point), Error> {
-        let read = async |rows: Arc<Rows>, revision| {
-            let selects = selects.clone();
-            blocking(move || rows.keys(&*selects, revision)).await
-        };
-        match &mut self.0 {
-            Kind::File(rows) => {
-                let point = point_in(rows, target)?;
-                Ok((read(rows.clone(), point.revision).await?, point))
+    pub fn selected_keys(
+        &mut self,
+        selects: Selection,
+        target: Target,
+    ) -> LocalBoxFuture<'_, Result<(Vec<KeyValue>, Point), Error>> {
+        Box::pin(async move {
+            let read = async |rows: Arc<Rows>, revision| {
+                let selects = selects.clone();
+                blocking(move || rows.keys(&*selects, revision)).await
+            };
+            match &mut self.0 {
+                Kind::File(rows) => {
+                    let point = point_in(rows, target)?;
+                    Ok((read(rows.clone(), point.revision).await?, point))
+                }
+                Kind::Archive(archive) => {
+                    let fetch = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
+                        let rows = archive.fetcher.rows(span, span.chunks_until(point.revision), drop).await?;
+                        (archive.fetcher.progress)(format!("reading revision {}", point.revision));
+                        read(Arc::new(rows), point.revision).await
+                    };
+                    archive.with(target, fetch).await
+                }
             }
-            Kind::Archive(archive) => {
-                let fetch = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
-                    let rows = archive.fetcher.rows(span, span.chunks_until(point.revision), drop).await?;
-                    (archive.fetcher.progress)(format!("reading revision {}", point.revision));
-                    read(Arc::new(rows), point.revision).await
-                };
-                archive.with(target, fetch).await
-            }
-        }
+        })
     }
 
     /// The newest `limit` versions of a range, up to the target.
-    pub async fn versions(&mut self, range: &KeyRange, to: Target, limit: usize) -> Result<(Versions, Point), Error> {
-        match &mut self.0 {
-            Kind::File(rows) => {
-                let (rows, point) = (rows.clone(), point_in(rows, to)?);
-                let mut collector = Collector::new(range.clone(), point.revision, limit);
-                Ok((blocking(move || collector.add_snapshot(&rows).map(|()| collector.finish())).await?, point))
+    pub fn versions<'a>(
+        &'a mut self,
+        range: &'a KeyRange,
+        to: Target,
+        limit: usize,
+    ) -> LocalBoxFuture<'a, Result<(Versions, Point), Error>> {
+        Box::pin(async move {
+            match &mut self.0 {
+                Kind::File(rows) => {
+                    let (rows, point) = (rows.clone(), point_in(rows, to)?);
+                    let mut collector = Collector::new(range.clone(), point.revision, limit);
+                    Ok((blocking(move || collector.add_snapshot(&rows).map(|()| collector.finish())).await?, point))
+                }
+                Kind::Archive(archive) => {
+                    let collect = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
+                        let collector = Collector::new(range.clone(), point.revision, limit);
+                        archive.versions(span, point, collector).await
+                    };
+                    archive.with(to, collect).await
+                }
             }
-            Kind::Archive(archive) => {
-                let collect = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
-                    let collector = Collector::new(range.clone(), point.revision, limit);
-                    archive.versions(span, point, collector).await
-                };
-                archive.with(to, collect).await
-            }
-        }
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use futures_util::StreamExt;
+use futures_util::future::LocalBoxFuture;
 use offline::Backup;
 use store::Leases;
 
@@ -36,44 +37,47 @@ impl Archive {
     ///
     /// # Errors
     /// If the store or a temporary file fails, or no snapshot can be decrypted. Faults of the archive are in the result.
-    pub async fn verify(&self) -> Result<Verified, Error> {
-        let mut verified = Verified { problems: self.list().problems, ..Verified::default() };
-        let mut timelines: Vec<&Timeline> = self.catalog.timelines.values().collect();
-        timelines.sort_by_key(|timeline| timeline.end());
-        let mut locked = None;
-        for timeline in timelines {
-            let spans: Vec<Span<'_>> = timeline.spans().collect();
-            for (at, span) in spans.iter().enumerate() {
-                // The chunks up to the next snapshot, which then takes over.
-                let chunks = spans.get(at + 1).map_or(span.chunks.len(), |next| {
-                    let before = span.chunks.partition_point(|chunk| chunk.label.sequence < next.snapshot().sequence);
-                    before.max(span.chunks_until(next.snapshot().revision))
-                });
-                let span = Span { chunks: &span.chunks[..chunks], ..*span };
-                match self.verify_span(span, &mut verified).await {
-                    Ok(()) => {}
-                    Err(Error::Key(why)) => {
-                        locked = Some(why);
-                        verified.problems.push(format!("{}: {why}", timeline.id));
-                        break;
+    pub fn verify(&self) -> LocalBoxFuture<'_, Result<Verified, Error>> {
+        Box::pin(async move {
+            let mut verified = Verified { problems: self.list().problems, ..Verified::default() };
+            let mut timelines: Vec<&Timeline> = self.catalog.timelines.values().collect();
+            timelines.sort_by_key(|timeline| timeline.end());
+            let mut locked = None;
+            for timeline in timelines {
+                let spans: Vec<Span<'_>> = timeline.spans().collect();
+                for (at, span) in spans.iter().enumerate() {
+                    // The chunks up to the next snapshot, which then takes over.
+                    let chunks = spans.get(at + 1).map_or(span.chunks.len(), |next| {
+                        let before =
+                            span.chunks.partition_point(|chunk| chunk.label.sequence < next.snapshot().sequence);
+                        before.max(span.chunks_until(next.snapshot().revision))
+                    });
+                    let span = Span { chunks: &span.chunks[..chunks], ..*span };
+                    match self.verify_span(span, &mut verified).await {
+                        Ok(()) => {}
+                        Err(Error::Key(why)) => {
+                            locked = Some(why);
+                            verified.problems.push(format!("{}: {why}", timeline.id));
+                            break;
+                        }
+                        Err(error @ Error::Data(_)) => verified.problems.push(format!("{}: {error}", timeline.id)),
+                        Err(error @ Error::Object { .. }) => {
+                            verified.problems.push(error.to_string());
+                            self.find_damage(span, &mut verified.problems).await;
+                        }
+                        Err(error) => return Err(error),
                     }
-                    Err(error @ Error::Data(_)) => verified.problems.push(format!("{}: {error}", timeline.id)),
-                    Err(error @ Error::Object { .. }) => {
-                        verified.problems.push(error.to_string());
-                        self.find_damage(span, &mut verified.problems).await;
-                    }
-                    Err(error) => return Err(error),
                 }
             }
-        }
-        if let Some(why) = locked.filter(|_| verified.snapshots == 0) {
-            return Err(Error::Key(why));
-        } else if verified.snapshots == 0 && verified.problems.is_empty() {
-            verified.problems.push("the archive has no complete snapshot".to_owned());
-        }
-        let mut seen = std::collections::BTreeSet::new();
-        verified.problems.retain(|problem| seen.insert(problem.clone()));
-        Ok(verified)
+            if let Some(why) = locked.filter(|_| verified.snapshots == 0) {
+                return Err(Error::Key(why));
+            } else if verified.snapshots == 0 && verified.problems.is_empty() {
+                verified.problems.push("the archive has no complete snapshot".to_owned());
+            }
+            let mut seen = std::collections::BTreeSet::new();
+            verified.problems.retain(|problem| seen.insert(problem.clone()));
+            Ok(verified)
+        })
     }
 
     async fn verify_span(&self, span: Span<'_>, verified: &mut Verified) -> Result<(), Error> {

@@ -51,7 +51,7 @@ impl SegmentWriter {
         file.sync()?;
         disk.sync_dir(parent(path))?;
         Ok(SegmentWriter {
-            file: file,
+            file,
             header,
             salt: header.salt(),
             len: HEADER_BYTES,
@@ -82,7 +82,7 @@ impl SegmentWriter {
         }
         file.sync()?;
         Ok(SegmentWriter {
-            file: file,
+            file,
             header: tail.header,
             salt: tail.header.salt(),
             len: tail.offset,

@@ -12,7 +12,7 @@ use crate::files::{self, at};
 use crate::history::saved;
 use crate::ids::Index;
 use bytes::Bytes;
-use disk::{Disk, DiskFile};
+use disk::Disk;
 use prost::Message;
 use proto::mvccpb::KeyValue;
 use store::revision::FIRST_REVISION;

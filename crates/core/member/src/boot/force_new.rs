@@ -11,7 +11,6 @@ use crate::core::entry::{check_supported, store_entry};
 use crate::ids::{Index, MemberId};
 use crate::log::{Log, Recovered};
 use bytes::Bytes;
-use disk::Disk;
 use prost::Message;
 use proto::raftpb::{self, ConfChangeType as Kind};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState};

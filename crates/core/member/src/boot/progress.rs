@@ -13,7 +13,7 @@ use crate::files::{self, at};
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Log, Recovered};
 use bytes::Buf;
-use disk::{Disk, DiskFile, OpenMode};
+use disk::{Disk, OpenMode};
 use store::{Roster, Store, View};
 
 const ONLY_VOTER: u64 = 1;

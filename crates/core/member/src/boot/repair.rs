@@ -35,7 +35,7 @@ use crate::files::{self, at};
 use crate::history::Lineage;
 use crate::ids::{Index, Term};
 use crate::log::Log;
-use disk::{Disk, DiskFile, OpenMode};
+use disk::{Disk, OpenMode};
 use plan::{Decision, Evidence, Plan};
 use store::{Prefix, Store, Survey};
 

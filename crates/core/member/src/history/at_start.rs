@@ -2,7 +2,6 @@
 
 use super::card::Card;
 use crate::core::Status;
-use disk::Disk;
 use store::{Lineage, View};
 
 /// What the files of a member have shown at its start.

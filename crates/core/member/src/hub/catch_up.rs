@@ -10,7 +10,6 @@ use super::select::{Selected, Selector};
 use super::{Delivered, End, Hub, Response, WatchId, WatcherId};
 use crate::{Fault, limits};
 use bytes::Bytes;
-use disk::Disk;
 use std::collections::BTreeMap;
 use store::keys::KeyRange;
 use store::{History, Revision};

@@ -3,7 +3,6 @@
 use super::select::{Selected, Selector};
 use super::{Delivered, Hub, LongEvents, Response, StreamId, WatcherId};
 use crate::{Fault, limits};
-use disk::Disk;
 use store::Events;
 
 /// A revision with more matches than this, plus two for each watcher, is searched once for each watcher instead.

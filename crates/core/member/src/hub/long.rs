@@ -5,7 +5,6 @@
 
 use super::event::{Delivered, EVENT_OVERHEAD_BYTES, begins_fragment};
 use super::watch::Watcher;
-use disk::Disk;
 use store::{Fault, Revision, View};
 
 /// One read skips at most this many bytes of events that the watcher does not want.

@@ -1,6 +1,5 @@
 //! Whether a caller may create a watch, and the reason that a refused watch is given.
 
-use disk::Disk;
 use proto::etcdserverpb::WatchCreateRequest;
 use store::auth::{Caller, Operation};
 use store::{Refusal, View};

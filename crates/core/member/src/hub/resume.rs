@@ -6,7 +6,6 @@
 
 use super::{Hub, Response, StreamId, Watcher, WatcherId, watchers_of};
 use crate::limits;
-use disk::Disk;
 
 impl Hub {
     /// Whether the client has taken all responses of the stream, and could reopen each of its watches at a member with

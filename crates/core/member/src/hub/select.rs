@@ -8,7 +8,6 @@ use super::long::Span;
 use super::watch::Watcher;
 use crate::{Fault, limits};
 use bytes::Bytes;
-use disk::Disk;
 use std::collections::BTreeMap;
 use store::{EventKind, Events, Revision, View};
 

@@ -2,7 +2,6 @@
 
 use super::{Hub, StreamId, Turn, WatchId, WatcherId, watchers_of};
 use crate::limits;
-use disk::Disk;
 use std::ops::Bound::{Excluded, Included};
 
 impl Hub {

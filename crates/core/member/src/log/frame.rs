@@ -10,7 +10,7 @@
 use crate::Fault;
 use crate::ids::{Index, MemberId, Term};
 use bytes::{Buf, Bytes};
-use disk::{DiskFile, SegmentWriter};
+use disk::SegmentWriter;
 use raft::{Entry, EntryKind, HardState};
 
 pub(super) const IDENTITY: u8 = 1;

@@ -5,7 +5,7 @@ use super::segment::{Segment, path_of};
 use super::terms::Terms;
 use crate::Fault;
 use crate::ids::{Index, Term};
-use disk::{Disk, DiskFile, Ending, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, Tail};
+use disk::{Disk, Ending, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, Tail};
 use raft::{Entry, HardState};
 
 /// The contents of the log. All of it is durable once the log is open.

@@ -20,7 +20,7 @@ use crate::files::{self, at, exists};
 use crate::history::saved;
 use crate::ids::{Index, MemberId};
 use crate::log::{Identity, Log, Recovered};
-use disk::{Disk, DiskFile, Overlay};
+use disk::{Disk, Overlay};
 use proto::walpb;
 use raft::{Entry, HardState};
 use store::snapshot::WriteError;

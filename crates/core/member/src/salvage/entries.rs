@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use disk::Disk;
 use store::salvage::Error::Diverged;
 use store::{Roster, Store};
 

@@ -1,7 +1,7 @@
 //! Tests of startup: new clusters, joining, restarts and rejected data directories.
 
 use bytes::Bytes;
-use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
+use disk::{Disk, OpenMode, SimDisk, SimFaults};
 use member::Fault;
 use member::boot::{self, Opened, Start, dirs};
 use member::core::{Apply, Config, Input, Outputs};

@@ -7,8 +7,6 @@
 use locks::Mutex;
 use std::sync::Arc;
 
-use disk::DiskFile;
-
 use super::crc::Crc;
 use super::rows::Rows;
 use crate::fault::Fault;

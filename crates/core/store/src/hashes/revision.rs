@@ -1,7 +1,5 @@
 //! Computes HashKV at any revision, by reading every row up to it.
 
-use disk::DiskFile;
-
 use crate::fault::Fault;
 use crate::hash::KvHash;
 use crate::read_context::ReadContext;

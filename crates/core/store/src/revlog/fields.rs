@@ -3,8 +3,6 @@
 //! A system call costs as much as copying some KiB. Small records that lie close together therefore share one read. Any
 //! other record is read directly into the response.
 
-use disk::DiskFile;
-
 use super::item::kv_start;
 use super::log::Log;
 use super::lookup::Source;

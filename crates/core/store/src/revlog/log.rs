@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use disk::DiskFile;
 
 use super::item::{Change, Item, kv_start};
 use super::page::IndexEntry;

@@ -5,7 +5,6 @@
 //! Reading changes nothing and takes no lock. Each item read from disk is verified.
 
 use bytes::Bytes;
-use disk::DiskFile;
 
 use super::log::{Log, Record, location_of, offset_of};
 use super::page::IndexEntry;

@@ -4,7 +4,6 @@
 //! appends and sweeps do not affect it. It holds one chunk of a file, or the longest record.
 
 use bytes::Bytes;
-use disk::DiskFile;
 
 use super::log::{Log, Record};
 use super::lookup::Found;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use disk::{Disk, SegmentPosition, SegmentScanner};
+use disk::{SegmentPosition, SegmentScanner};
 
 use super::catalog::{Copies, LogCopy};
 use super::chunk::{Piece, UNKNOWN_BYTES};

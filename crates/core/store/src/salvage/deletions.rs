@@ -4,7 +4,6 @@
 //! only from swept logs that are damaged at the place of that put, its deletion can be missing without a hole.
 
 use bytes::Bytes;
-use disk::DiskFile;
 
 use super::cursor::Point;
 use crate::keys::{KeyRange, Keys};

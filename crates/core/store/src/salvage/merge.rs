@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use disk::Disk;
 
 use super::catalog::Copies;
 use super::cursor::{Between, Content, Cursor, Point, Step};

@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use disk::Disk;
-
 use super::rewrite::{Backoff, SharedSweep};
 use crate::hashes::Hashes;
 use crate::ids::Index;

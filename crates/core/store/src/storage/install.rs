@@ -4,8 +4,6 @@
 //! the first part as the start of the log. The switch is atomic. Until that checkpoint is durable, opening the log
 //! removes the parts. Afterwards it removes the old segments.
 
-use disk::Disk;
-
 use super::layout::{Layout, remove};
 use super::name::Name;
 use super::part::Part;

@@ -7,7 +7,7 @@
 //! The index file is only a cache. If anything is wrong with it or disagrees with it, it is removed and all segments
 //! are replayed. So every reported fault comes from the segments alone.
 
-use disk::{Disk, DiskFile, Frame, SegmentPosition, SegmentReader, SegmentWriter};
+use disk::{Frame, SegmentPosition, SegmentReader, SegmentWriter};
 
 use super::frame::FRAME_CHECKPOINT;
 use super::index::{self, Loaded};

@@ -1,7 +1,5 @@
 //! Identifies the data with which a history begins. Two backups can have the same revision and different keys.
 
-use disk::DiskFile;
-
 use crate::chain;
 use crate::fault::Fault;
 use crate::lineage::Lineage;

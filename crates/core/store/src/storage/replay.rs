@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use disk::{Disk, DiskFile, Frame, LogKind, SegmentHeader, SegmentPosition, SegmentReader, Tail};
+use disk::{Frame, LogKind, SegmentHeader, SegmentPosition, SegmentReader, Tail};
 
 use super::checkpoint::{replay_item, take_chain};
 use super::frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED};

@@ -6,8 +6,6 @@
 use locks::{Mutex, MutexGuard};
 use std::sync::Arc;
 
-use disk::Disk;
-
 use super::layout::Layout;
 use super::ledger::KnownDead;
 use super::name::Name;

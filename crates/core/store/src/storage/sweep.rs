@@ -13,8 +13,6 @@
 
 use std::sync::Arc;
 
-use disk::Disk;
-
 use super::layout::remove;
 use super::name::{Name, TEMPORARY};
 use super::part::{Origin, Part};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use disk::segment::FRAME_HEADER_BYTES;
-use disk::{Disk, DiskFile, LogKind, SegmentHeader, SegmentWriter};
+use disk::{DiskFile, LogKind, SegmentHeader, SegmentWriter};
 
 use super::background::Background;
 use super::checkpoint::encode_state;

@@ -1,7 +1,7 @@
 //! The index file spares a start the reading of values. Whatever happens to it, the store opens with the same content.
 
 use crate::support::*;
-use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
+use disk::{Disk, OpenMode, SimDisk, SimFaults};
 use proto::etcdserverpb as pb;
 use store::{Fault, Settings, Store};
 

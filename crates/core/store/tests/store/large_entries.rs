@@ -2,9 +2,7 @@
 
 use crate::support::{self, *};
 use bytes::Bytes;
-use disk::{
-    Disk, DiskFile, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults,
-};
+use disk::{Disk, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults};
 use proto::etcdserverpb as pb;
 use store::{Index, Settings, Store};
 

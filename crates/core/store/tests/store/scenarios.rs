@@ -4,7 +4,7 @@ use crate::support::model::Model;
 use crate::support::random::random_command;
 use crate::support::*;
 use bytes::Bytes;
-use disk::{Disk, DiskFile};
+use disk::Disk;
 use prost::Message;
 use proto::etcdserverpb as pb;
 use proto::raftpb;

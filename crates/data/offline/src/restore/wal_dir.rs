@@ -12,7 +12,7 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use disk::{Disk, DiskFile, OpenMode, OsDisk};
+use disk::{Disk, OpenMode, OsDisk};
 
 use crate::Error;
 

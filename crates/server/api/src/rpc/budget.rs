@@ -11,7 +11,6 @@
 use super::answer::{failed, read_error, status_of};
 use super::gate::Permit;
 use bytes::Bytes;
-use disk::OsDisk;
 use fair::memory::{RESPONSES, unread_bytes_max};
 use fair::{Flow, Grant};
 use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};

@@ -3,7 +3,6 @@
 use super::table::TABLE;
 use crate::repairs::Kind;
 use crate::settings::Settings;
-use disk::OsDisk;
 use member::core::{Stall, Status, TransferReason};
 use member::ids::MemberId;
 use prometheus::{IntCounter, IntGaugeVec};

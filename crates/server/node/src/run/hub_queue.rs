@@ -17,7 +17,6 @@
 
 use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
-use disk::OsDisk;
 use locks::{Condvar, Mutex, MutexGuard};
 use member::hub::{Response, StreamId};
 use member::limits;

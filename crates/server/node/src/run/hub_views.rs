@@ -4,7 +4,6 @@
 //! therefore replaces each View with the latest one, as long as that contains the same events. After a compaction it
 //! cannot, and the stream keeps its Views only while it is read.
 
-use disk::OsDisk;
 use locks::{Mutex, MutexGuard};
 use member::hub::Source;
 use std::collections::VecDeque;

@@ -1,7 +1,6 @@
 //! The thread that reads entries from the write-ahead log for members that catch up.
 
 use super::inbox::Inbox;
-use disk::OsDisk;
 use member::core::Input;
 use member::log::LogReader;
 use raft::Fetch;

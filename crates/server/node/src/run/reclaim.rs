@@ -1,7 +1,7 @@
 //! Follows compactions and defragmentations to their end. It then writes etcd's log lines, which runbooks and alerts
 //! search for, and answers the requests that wait. It never changes Store.
 
-use disk::{Disk, DiskFile, OpenMode, OsDisk};
+use disk::{Disk, OpenMode, OsDisk};
 use member::boot::dirs;
 use std::collections::VecDeque;
 use std::io;

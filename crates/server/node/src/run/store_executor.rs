@@ -10,7 +10,6 @@ use super::deferred_commits::DeferredCommits;
 use super::fail::Fatal;
 use super::inbox::Inbox;
 use super::store_worker::{FLUSH_EVERY, StoreJob, Worker};
-use disk::{DiskFile, OsDisk};
 use member::core::Input;
 use member::store_driver::Sync;
 use member::{boot, limits};

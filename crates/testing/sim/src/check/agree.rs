@@ -3,7 +3,6 @@
 use super::auth::accounts_of;
 use crate::check::record::{Held, Record};
 use crate::model::Model;
-use disk::SimDisk;
 use member::ids::Index;
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};

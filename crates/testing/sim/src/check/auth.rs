@@ -4,7 +4,6 @@
 //! Decisions about entries are part of their responses, which `writes` checks.
 
 use crate::model::{Accounts, LocalRequest, Model, User, may_keep_watching};
-use disk::SimDisk;
 use member::ids::Index;
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::BTreeMap;

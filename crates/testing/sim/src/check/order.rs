@@ -3,7 +3,6 @@
 //! The simulator executes the effects of a batch without interruption, but in production other threads run between any
 //! two of them. This checker inspects the state that those threads would see at the time of a response.
 
-use disk::SimDisk;
 use member::ids::Index;
 use store::{Refusal, Reply, View};
 

@@ -1,7 +1,7 @@
 //! Checks that a member's queues stay within their limits, and records their peak sizes. Also checks that no snapshots
 //! or retained segments leak.
 
-use disk::{Disk, DiskFile, OpenMode, SimDisk};
+use disk::{Disk, OpenMode, SimDisk};
 use member::core::{self, Core};
 use member::{boot, limits};
 use std::io::ErrorKind;

@@ -8,7 +8,6 @@ use crate::check::repair::Lost;
 use crate::check::revocations::Revocations;
 use crate::model::Model;
 use bytes::Bytes;
-use disk::SimDisk;
 use member::ids::{Index, MemberId, Term};
 use prost::Message;
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};

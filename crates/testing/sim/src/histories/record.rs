@@ -3,7 +3,6 @@
 use super::machine::Writes;
 use super::trail::{Trail, hash_of};
 use crate::check::guarantee;
-use disk::SimDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use store::{AlarmKind, View};

@@ -2,7 +2,6 @@
 
 use crate::mutant::Mutant;
 use crate::time::{ELECTION_TIMEOUT, Micros, REQUEST_TIMEOUT};
-use disk::SimDisk;
 use member::ids::Term;
 use member::keeper::clock::Clock;
 use member::keeper::driver::{Effect, LeaseDriver, Notice, Proposed, leases_of};

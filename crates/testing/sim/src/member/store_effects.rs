@@ -5,7 +5,7 @@ use super::{Member, mutations};
 use crate::check::guarantee;
 use crate::mutant::Mutant;
 use crate::time::Micros;
-use disk::{DiskFile as _, SimDisk};
+use disk::SimDisk;
 use member::core::{Apply, Input};
 use member::store_driver::{Effect, Publisher, publish};
 use member::{Fault, boot, limits};

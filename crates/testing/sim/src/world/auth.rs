@@ -8,7 +8,6 @@ use crate::check::auth::{Observation, accounts_of};
 use crate::load::{Request, auth};
 use crate::model::{LocalRequest, ROOT};
 use crate::mutant::Mutant;
-use disk::SimDisk;
 use member::ids::Index;
 use proto::etcdserverpb::InternalRaftRequest;
 use store::auth::{AuthChange, Caller, Operation};

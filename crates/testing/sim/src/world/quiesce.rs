@@ -9,7 +9,6 @@ use crate::faults::PARTITIONS;
 use crate::ledger::Condition;
 use crate::net::{Net, NetProfile};
 use crate::time::{Micros, SECOND};
-use disk::SimDisk;
 use member::ids::MemberId;
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Entries that a leader replaces are in the log or in their own file at every moment.
 
 use super::*;
-use disk::{DiskFile, OpenMode};
+use disk::OpenMode;
 use member::boot::dirs::RESERVE;
 use member::log::dropped;
 

@@ -1,6 +1,6 @@
 //! A committed history, the files that different members write for it, and damage to them.
 
-use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
+use disk::{Disk, OpenMode, SimDisk, SimFaults};
 use fastrand::Rng;
 use member::boot::dirs::{LOG, STORE};
 use member::ids::{Index, MemberId, Term};
@@ -176,8 +176,7 @@ fn write_log(disk: &SimDisk, member_id: u64, entries: &[Entry], commit: u64, sha
     // Only whole segments are released. Many files make the simulated disk slow.
     let segment_bytes = if shape.releases && entries.len() < 20 { 1 } else { shape.segment_bytes };
     let mut log =
-        Log::create(disk, LOG, Identity { member_id: MemberId(member_id), cluster_id: 7 }, segment_bytes)
-            .unwrap();
+        Log::create(disk, LOG, Identity { member_id: MemberId(member_id), cluster_id: 7 }, segment_bytes).unwrap();
     let mut append = |Entry { index, term, kind, data }: Entry| {
         let kind = if kind == EntryKind::Normal { raft::EntryKind::Normal } else { raft::EntryKind::ConfChange };
         let hard_state = Some(HardState { term, vote: MemberId(1), commit: Index(commit).min(index - 1) });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use disk::{Disk, LogKind, SegmentPosition, SegmentReader};
+use disk::{LogKind, SegmentPosition, SegmentReader};
 
 use super::{FRAME_END, FRAME_KEYS, FRAME_LEASED, FRAME_PAGES, FRAME_SEGMENT, FRAME_START};
 use crate::ids::LeaseId;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use disk::{Disk, DiskFile, LogKind, SegmentHeader, SegmentWriter};
+use disk::{LogKind, SegmentHeader, SegmentWriter};
 
 use super::{FRAME_END, FRAME_KEYS, FRAME_LEASED, FRAME_PAGES, FRAME_SEGMENT, FRAME_START};
 use crate::fault::Fault;

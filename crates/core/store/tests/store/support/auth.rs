@@ -1,6 +1,5 @@
 //! Auth requests, and a store in which authentication is enabled.
 
-use disk::SimDisk;
 use proto::authpb::Permission;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};

@@ -100,7 +100,7 @@ impl History {
 
     /// Starts the member as the server does. A peer has applied the entries up to [`APPLIED`].
     pub fn start(self, disk: &dyn Disk, options: &Options) -> Result<Result<Option<Kind>, Outcome>, Fault> {
-        match boot::open(disk.clone(), IDENTITY, Start::Join, config(), options.store.clone()) {
+        match boot::open(disk, IDENTITY, Start::Join, config(), options.store.clone()) {
             Err(fault) if repair::is_needed_after(&fault) => {}
             opened => return opened.map(|_| Ok(None)),
         }
@@ -114,10 +114,10 @@ impl History {
 
     /// Checks that the member opens with the data of a healthy one. Returns its log.
     pub fn assert_data(self, disk: &dyn Disk, expected: &[u8], case: &str) -> Recovered {
-        let opened = boot::open(disk.clone(), IDENTITY, Start::Join, config(), settings());
+        let opened = boot::open(disk, IDENTITY, Start::Join, config(), settings());
         let Opened { mut store, core, identity, .. } = opened.unwrap_or_else(|fault| panic!("{case}: {fault}"));
         assert!(identity == IDENTITY && core.status().commit >= Index(APPLIED), "{case}");
-        let (_, log) = Log::open(disk.clone(), dirs::LOG, 0).unwrap();
+        let (_, log) = Log::open(disk, dirs::LOG, 0).unwrap();
         assert!(log.entries.iter().all(|entry| *entry == self.entry(entry.index.0)), "{case}");
         self.advance(&mut store, LAST);
         assert!(image_of(&store) == expected, "{case}");
