@@ -25,8 +25,8 @@ pub const LONG: &str = "\
 Lists the prefixes and keys below a prefix, largest first. Each / ends a level. The size is that of the current keys and
 values, with about 15 bytes of metadata each. The versions count the puts since each key was created.
 
-A second table has the history: the overwritten and deleted versions, which take space until a compaction. etcd and
-older builds do not report it; `etcdutl du` shows it from their backups.
+A second table has the history: the overwritten and deleted versions, which take space until a compaction. etcd does
+not report it; `etcdutl du` shows it from its backups.
 ";
 
 /// The request for a prefix, with the flags.

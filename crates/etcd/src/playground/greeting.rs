@@ -6,6 +6,13 @@ use super::member::Member;
 use std::path::Path;
 use syntax::shell_word;
 
+/// Keeps a newcomer from judging the speed by the quick build.
+const BUILD_NOTE: &str = if cfg!(debug_assertions) {
+    "This build is not optimised, so it is several times slower. To measure, use: cargo run --release -- playground\n\n"
+} else {
+    ""
+};
+
 /// The whole greeting. `etcdctl` is the path of that program.
 pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdctl: &Path) -> String {
     let endpoint = |member: &Member| match commands.keys() {
@@ -59,6 +66,7 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
          \x20 {etcdctl} watch name\n\
          \x20 ETCDCTL_API=2 {etcdctl} set /name joe\n\n\
          {failure}\
+         {BUILD_NOTE}\
          Ctrl-C stops the cluster. The data is kept for the next start.\n",
         endpoints.join(","),
         commands.url(members[0].client_port),

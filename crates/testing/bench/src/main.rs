@@ -114,7 +114,7 @@ fn command() -> Command {
     let switch =
         |name: &'static str, help: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue).help(help);
     let ours_only = switch("ours-only", "Do not measure etcd");
-    let write = switch("write", "Write the tables of README.md and docs/reference/performance.md");
+    let write = switch("write", "Write this suite's figures into the documentation");
     let with = option("with", "FLAG", "An extra flag for every member of both programs (may be repeated)")
         .action(ArgAction::Append)
         .allow_hyphen_values(true);

@@ -13,8 +13,8 @@ static OURS: LazyLock<PathBuf> = LazyLock::new(|| std::env::var_os("QUORATE_BIN"
 fn build() -> PathBuf {
     let directory = profile_directory();
     let mut cargo = Command::new(env!("CARGO"));
-    // With examples, cargo enables the features of dev-dependencies, so it reuses the libraries built for the test.
-    cargo.args(["build", "-q", "--workspace", "--bin", "etcd", "--bin", "etcdctl", "--bin", "etcdutl", "--examples"]);
+    // With this feature, cargo reuses the libraries that it has built for the test.
+    cargo.args(["build", "-q", "--features=tokio/test-util", "--bin=etcd", "--bin=etcdctl", "--bin=etcdutl"]);
     if let Some(profile) = directory.file_name().filter(|name| *name != "debug") {
         cargo.arg("--profile").arg(profile);
     }

@@ -23,8 +23,11 @@ pub enum Task {
         /// Run only the step with this name, or else those whose name contains it
         #[arg(long)]
         only: Option<String>,
+        /// Skip the tests that `cargo test` has run
+        #[arg(long, conflicts_with_all = ["quick", "only"])]
+        after_tests: bool,
     },
-    /// Writes the generated pages of the manual, formats the code and fixes simple lints
+    /// Writes the protobuf code and the generated pages of the manual, formats the code and fixes simple lints
     Fix,
     /// Writes the manual's pages of flags, commands and metrics, and the figures of its limits
     Reference,

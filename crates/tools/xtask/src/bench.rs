@@ -1,6 +1,7 @@
 //! Builds the programs that a suite of `bench` needs, unless the arguments name them, and runs the suite.
 
-use crate::{build, dist, go, real_etcd, shell};
+use crate::build::Profile;
+use crate::{dist, go, real_etcd, shell};
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Command;
@@ -17,7 +18,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "--write publishes the figures of this commit and of etcd; remove --ours and --real"
     );
     // In the suite `clients`, other programs send the load, so the speed of `bench` does not matter.
-    let bin = if suite == "clients" { build::programs(&["bench"])? } else { optimised_bench()? };
+    let bin = if suite == "clients" { Profile::Dev.programs(&["bench"])? } else { optimised_bench()? };
     let mut command = Command::new(bin.join("bench"));
     command.arg(suite).args(rest).current_dir(shell::root());
     if lacks("--ours") {

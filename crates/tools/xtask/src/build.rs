@@ -1,29 +1,42 @@
-//! Builds each crate once for all steps of the check.
-//!
-//! Cargo rebuilds a crate when another selection of packages changes its unified features. Commands therefore select
-//! the whole workspace, and then targets.
+//! Builds programs for the steps of the check, with the features of the tests, so that both share their libraries.
 
 use crate::shell;
 use anyhow::Result;
 use std::path::PathBuf;
+use std::process::Command;
 
-/// Makes later builds take the least time from an empty directory, unless `CARGO_INCREMENTAL` is set.
-///
-/// Without incremental state, and with one unit of code for each crate, a build takes a third less processor time.
-/// Cargo keeps both kinds of build, and they share the dependencies.
-pub fn for_one_run() {
-    if std::env::var_os("CARGO_INCREMENTAL").is_none() {
-        shell::set_for_cargo(&[("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1")]);
-    }
+/// How the code under test is compiled. Both profiles keep debug assertions and overflow checks.
+#[derive(Clone, Copy)]
+pub enum Profile {
+    /// The build of `cargo test`.
+    Dev,
+    /// For long simulations, sustained load, and bounds on time or memory.
+    Optimised,
 }
 
-/// Builds the programs with these names and returns the directory that holds them.
-pub fn programs(names: &[&str]) -> Result<PathBuf> {
-    // With examples, cargo enables the features of dev-dependencies, as it does for tests.
-    let mut build = shell::cargo(&["build", "-q", "--workspace", "--examples"]);
-    for name in names {
-        build.args(["--bin", name]);
+impl Profile {
+    /// A command of cargo that builds with this profile.
+    pub fn cargo(self, arguments: &[&str]) -> Command {
+        let mut cargo = shell::cargo(arguments);
+        if let Profile::Optimised = self {
+            cargo.arg("--profile=optimised");
+        }
+        cargo
     }
-    shell::run(build)?;
-    Ok(shell::target().join("debug"))
+
+    /// The directory that holds its programs.
+    pub fn directory(self) -> PathBuf {
+        shell::target().join(match self {
+            Profile::Dev => "debug",
+            Profile::Optimised => "optimised",
+        })
+    }
+
+    /// Builds the programs with these names and returns the directory that holds them.
+    pub fn programs(self, names: &[&str]) -> Result<PathBuf> {
+        let mut build = self.cargo(&["build", "-q", "--workspace", "--features=tokio/test-util"]);
+        build.args(names.iter().flat_map(|name| ["--bin", name]));
+        shell::run(build)?;
+        Ok(self.directory())
+    }
 }

@@ -1,8 +1,9 @@
 //! `cargo x chaos`: real processes under real faults.
 
+use crate::build::Profile;
 use crate::clients::Driver;
 use crate::outcome::{Outcome, rerun_if_inconclusive};
-use crate::{build, real_etcd, shell};
+use crate::{real_etcd, shell};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use std::path::{Path, PathBuf};
@@ -46,7 +47,7 @@ pub struct ClientOptions {
 /// Verifies that the checks detect lost writes (`--self-test`), then runs faults and load once for each of `runs`. The
 /// program checks its own prerequisites.
 pub fn run(runs: &[Options]) -> Result<()> {
-    let bin = build::programs(&["etcd", "chaos"])?;
+    let bin = Profile::Optimised.programs(&["etcd", "chaos"])?;
     let self_test = || {
         let mut self_test = command(&bin);
         self_test.arg("--self-test");
@@ -66,7 +67,7 @@ pub fn run(runs: &[Options]) -> Result<()> {
 
 /// Prints these rows of the availability table, or all. Fails if Quorate is worse than etcd 3.7.4.
 pub fn table(rows: &[String]) -> Result<()> {
-    let (bin, etcd) = (build::programs(&["etcd", "chaos"])?, real_etcd::build_3_7()?.join("etcd"));
+    let (bin, etcd) = (Profile::Optimised.programs(&["etcd", "chaos"])?, real_etcd::build_3_7()?.join("etcd"));
     let table = || {
         let mut table = command(&bin);
         table.arg("--table").arg(&etcd).args(rows.iter().flat_map(|row| ["--row", row]));
@@ -78,7 +79,8 @@ pub fn table(rows: &[String]) -> Result<()> {
 /// Prints the table of clients. Fails if a client is worse off than with etcd 3.7.4.
 pub fn clients(options: &ClientOptions) -> Result<()> {
     let programs = ["chaos", "chaos-driver"].into_iter().chain(options.etcd.is_none().then_some("etcd"));
-    let (bin, real) = (build::programs(&programs.collect::<Vec<_>>())?, real_etcd::build_3_7()?.join("etcd"));
+    let (bin, real) =
+        (Profile::Optimised.programs(&programs.collect::<Vec<_>>())?, real_etcd::build_3_7()?.join("etcd"));
     let ours = options.etcd.clone().unwrap_or_else(|| bin.join("etcd"));
     let drivers = if options.drivers.is_empty() { Driver::value_variants() } else { &options.drivers };
     let drivers = drivers.iter().map(|driver| driver.prepare(&bin)).collect::<Result<Vec<_>>>()?;

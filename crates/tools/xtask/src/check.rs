@@ -1,14 +1,14 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
+use crate::build::Profile;
 use crate::clients::Driver;
 use crate::schedule::{self, Step};
 use crate::{
-    build, chaos, chart, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, tools,
-    workflows,
+    chaos, chart, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, tools, workflows,
 };
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 
 /// Simulated clusters in each check.
@@ -58,8 +58,16 @@ const REQUIRED_FAULTS: [&str; 22] = [
 ];
 
 /// The packages of `--quick`. They need no async runtime and no C compiler, so they build quickly.
-const CORE: [&str; 7] =
-    ["quorate-bolt", "quorate-disk", "quorate-member", "quorate-proto", "quorate-raft", "quorate-store", "sim"];
+const CORE: [&str; 8] = [
+    "quorate-bolt",
+    "quorate-disk",
+    "quorate-member",
+    "quorate-proto",
+    "quorate-raft",
+    "quorate-store",
+    "scenarios",
+    "sim",
+];
 
 const FORMAT: Step =
     ("format", || shell::run(shell::cargo(&["fmt", "--all", "--check"])).context("`cargo x fix` formats"));
@@ -71,19 +79,18 @@ const QUICK: [Step; 5] = [
     TIDY,
     ("core-lints", || on_core("clippy", &["--all-targets", "--", "-D", "warnings"])),
     ("core-tests", || on_core("test", &["--no-fail-fast"])),
-    ("core-sim", || simulate(&shell::target().join("debug"))),
+    ("core-sim", simulate),
 ];
 
 /// The steps that need only Rust and a C compiler.
-const BASIC: [Step; 7] = [
+const BASIC: [Step; 8] = [
     FORMAT,
     TIDY,
-    ("build", || {
-        shell::run(shell::cargo(&["test", "-q", "--workspace", "--no-run"])).and_then(|()| e2e::build_basic())
-    }),
-    ("tests", || shell::run(shell::cargo(&["test", "-q", "--workspace", "--no-fail-fast"]))),
+    ("tests", || shell::run(shell::cargo(&["test", "-q", "--no-fail-fast"]))),
+    ("test-tools", test_tools),
+    ("build", e2e::build_basic),
     ("e2e", e2e::basic),
-    ("sim", || simulate(&build::programs(&["sim"])?)),
+    ("sim", simulate),
     ("lints", || clippy(&["--", "-D", "warnings"])),
 ];
 
@@ -137,10 +144,9 @@ fn choose(all: bool, only: Option<&str>) -> Result<Vec<Step>> {
 }
 
 /// Runs the chosen steps. Stops at the first failure.
-pub fn check(all: bool, only: Option<&str>) -> Result<()> {
-    build::for_one_run();
-    let (beside, steps): (Vec<Step>, _) =
-        choose(all, only)?.into_iter().partition(|(name, _)| only.is_none() && BESIDE_E2E.contains(name));
+pub fn check(all: bool, only: Option<&str>, after_tests: bool) -> Result<()> {
+    let chosen = choose(all, only)?.into_iter().filter(|(name, _)| !(after_tests && *name == "tests"));
+    let (beside, steps): (Vec<Step>, _) = chosen.partition(|(name, _)| only.is_none() && BESIDE_E2E.contains(name));
     for step in steps {
         schedule::run_with(step, if step.0 == "e2e" { &beside } else { &[] })?;
     }
@@ -150,10 +156,28 @@ pub fn check(all: bool, only: Option<&str>) -> Result<()> {
 
 /// Checks the crates in `core/`, and runs the simulator.
 pub fn quick() -> Result<()> {
-    build::for_one_run();
     QUICK.into_iter().try_for_each(|step| schedule::run_with(step, &[]))?;
     println!("the quick checks passed");
     Ok(())
+}
+
+/// Runs the tests of the packages that `cargo test` omits.
+fn test_tools() -> Result<()> {
+    let metadata = shell::metadata()?;
+    let defaults = metadata["workspace_default_members"].as_array().context("cargo names no default members")?;
+    let packages = metadata["packages"].as_array().context("cargo names no packages")?;
+
+    // `e2e` has none of the selected targets. With it, the dependencies keep the features of `cargo test`.
+    let mut cargo = shell::cargo(&["test", "-q", "--no-fail-fast", "--package=e2e", "--lib", "--bins"]);
+    for package in packages.iter().filter(|package| !defaults.contains(&package["id"])) {
+        cargo.arg("--package").args(package["name"].as_str());
+        for target in package["targets"].as_array().into_iter().flatten() {
+            if target["kind"][0] == "test" && target["test"] == true {
+                cargo.arg("--test").args(target["name"].as_str());
+            }
+        }
+    }
+    shell::run(cargo)
 }
 
 fn on_core(command: &str, arguments: &[&str]) -> Result<()> {
@@ -162,8 +186,9 @@ fn on_core(command: &str, arguments: &[&str]) -> Result<()> {
     shell::run(cargo)
 }
 
-/// Writes the generated pages, formats the code and applies clippy's fixes.
+/// Writes the generated code and pages, formats the code and applies clippy's fixes.
 pub fn fix() -> Result<()> {
+    shell::run(shell::cargo(&["run", "-q", "--package=protogen"]))?;
     reference::write()?;
     shell::run(shell::cargo(&["fmt", "--all"]))?;
     clippy(&["--fix", "--allow-dirty", "--allow-staged"])?;
@@ -172,7 +197,7 @@ pub fn fix() -> Result<()> {
 
 /// Runs the simulator: replays one seed with its trace, or runs many.
 pub fn sim(seed: Option<u64>, seeds: Option<u64>, minutes: Option<u64>, members: Option<u64>) -> Result<()> {
-    let mut command = Command::new(build::programs(&["sim"])?.join("sim"));
+    let mut command = Command::new(simulator()?);
     command.current_dir(shell::root());
     match (seed, seeds, minutes) {
         (Some(seed), None, None) => command.arg("replay").arg(seed.to_string()),
@@ -188,7 +213,7 @@ pub fn sim(seed: Option<u64>, seeds: Option<u64>, minutes: Option<u64>, members:
 
 /// Like `sim`, with disk corruption on any number of members.
 pub fn sim_unlimited_faults(seed: Option<u64>, seeds: Option<u64>) -> Result<()> {
-    let mut command = Command::new(build::programs(&["sim"])?.join("sim"));
+    let mut command = Command::new(simulator()?);
     command.current_dir(shell::root()).arg("unlimited-faults");
     match seed {
         Some(seed) => command.arg("replay").arg(seed.to_string()),
@@ -197,10 +222,19 @@ pub fn sim_unlimited_faults(seed: Option<u64>, seeds: Option<u64>) -> Result<()>
     shell::run(command)
 }
 
-/// Runs the simulator on many seeds. Scenarios and mutants run with the tests instead.
-fn simulate(programs: &Path) -> Result<()> {
+/// Builds the simulator without the rest of the workspace, and returns its path.
+fn simulator() -> Result<PathBuf> {
+    shell::run(Profile::Optimised.cargo(&["build", "-q", "--package=sim", "--bin=sim"]))?;
+    Ok(Profile::Optimised.directory().join("sim"))
+}
+
+/// Runs the simulator on its mutants and on many seeds.
+fn simulate() -> Result<()> {
+    shell::run(Profile::Optimised.cargo(&["test", "-q", "--package=sim", "--test=simulation"]))?;
+
+    let program = simulator()?;
     [("seeds", CHECK_SEEDS), ("unlimited-faults", CHECK_SEEDS_UNLIMITED_FAULTS)].iter().try_for_each(|(kind, seeds)| {
-        let mut command = Command::new(programs.join("sim"));
+        let mut command = Command::new(&program);
         command.current_dir(shell::root()).args([*kind, &seeds.to_string()]);
         shell::run(command)
     })
@@ -221,7 +255,7 @@ fn explore_histories() -> Result<()> {
 fn inject_faults() -> Result<()> {
     chaos::run(&CHAOS)?;
     chaos::table(&[])?;
-    shell::run(shell::cargo(&["test", "-q", "--workspace", "--test", "cleanup"]))
+    shell::run(Profile::Optimised.cargo(&["test", "-q", "--workspace", "--test", "cleanup"]))
 }
 
 /// A member without a quorum treats TLS differently, so the columns with such a restart run in both ways.
@@ -245,7 +279,8 @@ fn flood_small_members() -> Result<()> {
 fn clippy(arguments: &[&str]) -> Result<()> {
     [&["--bins", "--examples", "--tests"][..], &["--test", "*"]].iter().try_for_each(|targets| {
         shell::run(shell::cargo(
-            &[&["clippy", "-q", "--workspace", "--lib", "--benches"], *targets, arguments].concat(),
+            &[&["clippy", "-q", "--workspace", "--features=e2e/all", "--lib", "--benches"], *targets, arguments]
+                .concat(),
         ))
     })
 }

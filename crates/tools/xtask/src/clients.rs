@@ -13,8 +13,9 @@ pub use drivers::Driver;
 pub use lint::lint;
 pub use patroni::{install_patroni, patroni};
 
+use crate::build::Profile;
 use crate::outcome::{Outcome, rerun_if_inconclusive};
-use crate::{build, go, real_etcd, shell};
+use crate::{go, real_etcd, shell};
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -83,7 +84,7 @@ pub fn run(only: Option<&str>) -> Result<()> {
         bail!("no client matches; available: {}", names.join(", "));
     }
     chosen.iter().try_for_each(|client| (client.require)().with_context(|| format!("the client {}", client.name)))?;
-    let bin = build::programs(&["etcd", "compat-cluster"])?;
+    let bin = Profile::Dev.programs(&["etcd", "compat-cluster"])?;
     let ours = Server { name: "Quorate", program: bin.join("etcd") };
     let (mut passed, mut failed) = (0, Vec::new());
     for client in chosen {

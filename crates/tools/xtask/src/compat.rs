@@ -1,6 +1,7 @@
 //! `cargo x compat`: compares Quorate's behaviour with the real etcd.
 
-use crate::{build, clients, real_etcd, shell};
+use crate::build::Profile;
+use crate::{clients, real_etcd, shell};
 use anyhow::{Context, Result};
 use std::path::Path;
 use std::process::Command;
@@ -45,7 +46,7 @@ pub fn proxies(options: Options) -> Result<()> {
 }
 
 fn run_suite(real: &Path, arguments: &[&str], options: Options) -> Result<()> {
-    let bin = build::programs(&["etcd", "compat"])?;
+    let bin = Profile::Dev.programs(&["etcd", "compat"])?;
     let mut suite = Command::new(bin.join("compat"));
     suite.arg("--ours").arg(bin.join("etcd")).arg("--real").arg(real.join("etcd")).args(arguments);
     for (name, value) in [("--seed", options.seed), ("--minutes", options.minutes)] {

@@ -1,6 +1,7 @@
 //! Checks the web console with the tools that `console/package.json` names.
 
-use crate::{build, shell};
+use crate::build::Profile;
+use crate::shell;
 use anyhow::Result;
 use std::process::Command;
 
@@ -15,7 +16,7 @@ pub fn test() -> Result<()> {
     shell::require("chromium", "chromium")?;
     install()?;
     let mut test = npm(&["test", "--silent"]);
-    test.env("QUORATE_BIN", build::programs(&["etcd", "etcdctl"])?);
+    test.env("QUORATE_BIN", Profile::Dev.programs(&["etcd", "etcdctl"])?);
     shell::run(test)
 }
 

@@ -1,6 +1,7 @@
 //! Runs the tests of crate `e2e`. The name of a test's program or module decides which step runs it.
 
-use crate::{build, clients, dist, real_etcd, shell, tools};
+use crate::build::Profile;
+use crate::{clients, dist, real_etcd, shell, tools};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 
@@ -18,27 +19,36 @@ const INSTALL: &str = "install";
 /// The test program of the crate `bench`, which uses the real etcd.
 const BENCH: &str = "bench_runs";
 
-/// The tests that need only Quorate's own programs.
+/// The program that `cargo test` runs.
+const ESSENTIALS: &str = "essentials";
+
+/// Compiles the modules that need `--all`.
+const ALL: &str = "--features=e2e/all";
+
+/// The tests that need only Quorate's own programs, and that `cargo test` omits.
 pub fn basic() -> Result<()> {
-    let skipped = [WITH_ETCD, WITH_TOOLS, PRIVILEGED, TIMED].map(|module| ["--skip", module]);
-    let mut command = command(&programs_except(&[TOOLS, SCALE, INSTALL])?, skipped.as_flattened())?;
-    // With this variable, testkit fails a test that belongs in one of these modules.
-    command.env("QUORATE_BASIC_TIER", "1");
+    let mut command = basic_command()?;
+    // With this variable, testkit fails a test that belongs in a module of `--all`.
+    command.arg("--").env("QUORATE_BASIC_TIER", "1");
     run(command, concurrent_tests())
 }
 
 /// Compiles what [`basic`] runs.
 pub fn build_basic() -> Result<()> {
-    let mut build = shell::cargo(&["test", "-q", "--workspace", "--no-run"]);
-    build.args(programs_except(&[TOOLS, SCALE, INSTALL])?.iter().flat_map(|name| ["--test", name]));
+    let mut build = basic_command()?;
+    build.arg("--no-run");
     shell::run(build)
+}
+
+fn basic_command() -> Result<Command> {
+    cargo_test(Profile::Dev, &programs_except(&[ESSENTIALS, TOOLS, SCALE, INSTALL])?)
 }
 
 /// Comparisons and mixed clusters with the real etcd.
 pub fn with_etcd() -> Result<()> {
     real_etcd::both()?;
     module(WITH_ETCD)?;
-    run(command(&[BENCH.to_owned()], &[])?, 1)
+    run(command(Profile::Optimised, &[BENCH.to_owned()], &[])?, 1)
 }
 
 /// The tests that use further programs. Some also use the real etcd.
@@ -60,18 +70,19 @@ pub fn privileged() -> Result<()> {
 /// Comparisons of `etcdctl`, `etcdutl` and database files with those of the real etcd.
 pub fn tools() -> Result<()> {
     real_etcd::both()?;
-    run(command(&[TOOLS.to_owned()], &["--skip", TIMED])?, concurrent_tests())
+    run(command(Profile::Dev, &[TOOLS.to_owned()], &["--skip", TIMED])?, concurrent_tests())
 }
 
 /// The tests that bound wall-clock time, one after the other.
 pub fn timed() -> Result<()> {
     real_etcd::both()?;
-    run(command(&programs_except(&[SCALE, INSTALL])?, &[TIMED])?, 1)
+    shell::run(Profile::Optimised.cargo(&["build", "-q", ALL, "--example=checkpointing_member"]))?;
+    run(command(Profile::Optimised, &programs_except(&[SCALE, INSTALL])?, &[TIMED])?, 1)
 }
 
 /// The tests that bound memory, one after the other.
 pub fn scale() -> Result<()> {
-    run(command(&[SCALE.to_owned()], &[])?, 1)
+    run(command(Profile::Optimised, &[SCALE.to_owned()], &[])?, 1)
 }
 
 /// Builds the archive, the package and the image, and runs them with the files in `deploy`.
@@ -81,13 +92,13 @@ pub fn install() -> Result<()> {
     tools::helm()?;
     tools::debian()?;
     dist::run(None)?;
-    let mut command = command(&[INSTALL.to_owned()], &[])?;
+    let mut command = command(Profile::Dev, &[INSTALL.to_owned()], &[])?;
     command.env("QUORATE_DIST", shell::target().join("dist"));
     run(command, 2)
 }
 
 fn module(name: &str) -> Result<()> {
-    run(command(&programs_except(&[TOOLS, SCALE, INSTALL])?, &[name])?, concurrent_tests())
+    run(command(Profile::Dev, &programs_except(&[TOOLS, SCALE, INSTALL])?, &[name])?, concurrent_tests())
 }
 
 /// These tests mostly wait for other processes.
@@ -107,10 +118,17 @@ fn programs_except(excluded: &[&str]) -> Result<Vec<String>> {
     Ok(names)
 }
 
-fn command(programs: &[String], filter: &[&str]) -> Result<Command> {
-    let mut command = shell::cargo(&["test", "-q", "--workspace", "--no-fail-fast"]);
-    command.args(programs.iter().flat_map(|name| ["--test", name])).arg("--").args(filter);
-    command.env("QUORATE_BIN", build::programs(&["etcd", "etcdctl", "etcdutl"])?);
+fn cargo_test(profile: Profile, programs: &[String]) -> Result<Command> {
+    let mut command = profile.cargo(&["test", "-q", "--workspace", "--no-fail-fast"]);
+    command.args(programs.iter().flat_map(|name| ["--test", name]));
+    command.env("QUORATE_BIN", profile.programs(&["etcd", "etcdctl", "etcdutl"])?);
+    Ok(command)
+}
+
+/// The command of a step of `--all`.
+fn command(profile: Profile, programs: &[String], filter: &[&str]) -> Result<Command> {
+    let mut command = cargo_test(profile, programs)?;
+    command.args([ALL, "--"]).args(filter);
     Ok(command)
 }
 

@@ -3,7 +3,8 @@
 //! Seeds and new inputs are kept in `.cache/fuzz/corpus`. Failing inputs are written to `.cache/fuzz/found`. Add them
 //! to `crates/testing/fuzz/corpus` together with the fix.
 
-use crate::{build, shell};
+use crate::build::Profile;
+use crate::shell;
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
 use std::path::Path;
@@ -20,7 +21,7 @@ const TIMEOUT_SECONDS: u32 = 20;
 
 /// Runs all targets, or those whose name contains `only`, for `minutes` in total.
 pub fn run(minutes: u64, only: Option<&str>) -> Result<()> {
-    let mut seeds = Command::new(build::programs(&["fuzz"])?.join("fuzz"));
+    let mut seeds = Command::new(Profile::Dev.programs(&["fuzz"])?.join("fuzz"));
     let written =
         seeds.arg(shell::root().join(".cache").join("fuzz").join("corpus")).stderr(Stdio::inherit()).output()?;
     ensure!(written.status.success(), "cannot write the seeds");

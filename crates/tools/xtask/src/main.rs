@@ -14,6 +14,7 @@ mod compat;
 mod console;
 mod dist;
 mod e2e;
+mod features;
 mod fuzz;
 mod go;
 mod imports;
@@ -39,7 +40,7 @@ use clap::Parser;
 fn main() -> Result<()> {
     match Arguments::parse().task {
         Task::Check { quick: true, .. } => check::quick(),
-        Task::Check { all, only, .. } => check::check(all, only.as_deref()),
+        Task::Check { all, only, after_tests, .. } => check::check(all, only.as_deref(), after_tests),
         Task::Fix => check::fix(),
         Task::Reference => reference::write(),
         Task::Chart => chart::write(),

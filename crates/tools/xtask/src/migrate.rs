@@ -1,6 +1,7 @@
 //! `cargo x migrate`: moves clusters of the real etcd to Quorate and back.
 
-use crate::{build, real_etcd, shell};
+use crate::build::Profile;
+use crate::{real_etcd, shell};
 use anyhow::{Context, Result};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -40,5 +41,5 @@ pub fn check() -> Result<()> {
 /// The program builds Quorate unless `QUORATE_BIN` is set.
 fn command() -> Result<Command> {
     real_etcd::all()?;
-    Ok(Command::new(build::programs(&["migrate"])?.join("migrate")))
+    Ok(Command::new(Profile::Optimised.programs(&["migrate"])?.join("migrate")))
 }

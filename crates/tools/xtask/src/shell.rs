@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
-use std::sync::OnceLock;
 
 /// The root of the project.
 pub fn root() -> PathBuf {
@@ -34,21 +33,10 @@ pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), Into::into)
 }
 
-static CARGO_VARIABLES: OnceLock<&[(&str, &str)]> = OnceLock::new();
-
-/// Gives these variables to each later [`cargo`]. Only the first call has an effect.
-pub fn set_for_cargo(variables: &'static [(&str, &str)]) {
-    CARGO_VARIABLES.get_or_init(|| variables);
-}
-
 /// `cargo` with these arguments, run in the project root.
 pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(arguments).current_dir(root()).envs(CARGO_VARIABLES.get().into_iter().copied().flatten().copied());
-    // Cargo takes only one wrapper. A developer chooses another, such as sccache, with this variable.
-    if std::env::var_os("RUSTC_WRAPPER").is_none() {
-        command.env("RUSTC_WRAPPER", root().join(".cargo/rustc"));
-    }
+    command.args(arguments).current_dir(root());
     command
 }
 

@@ -1,7 +1,7 @@
 //! Checks crate dependencies, import cycles, file sizes and references in the docs.
 
 use crate::arguments::Arguments;
-use crate::{imports, pages, reference, rules, shell};
+use crate::{features, imports, pages, reference, rules, shell};
 use anyhow::{Result, bail};
 use clap::CommandFactory;
 use serde_json::Value;
@@ -64,15 +64,17 @@ const ALLOWED: &[(&str, &str)] = &[
          archive provision",
     ),
     ("sim", "member store raft disk proto"),
-    ("testkit", "client proto"),
+    ("testkit", "quorate-client proto"),
     ("e2e", ""),
-    ("bench", "client proto testkit"),
-    ("compat", "client proto testkit"),
-    ("chaos", "client proto sim testkit"),
-    ("soak", "client proto testkit"),
-    ("migrate", "client proto testkit"),
+    ("scenarios", ""),
+    ("bench", "quorate-client proto testkit"),
+    ("compat", "quorate-client proto testkit"),
+    ("chaos", "quorate-client proto sim testkit"),
+    ("soak", "quorate-client proto testkit"),
+    ("migrate", "quorate-client proto testkit"),
     ("fuzz", "archive etcd config peer gateway auth fair net member store raft disk bolt proto testkit"),
     ("packager", ""),
+    ("protogen", ""),
     ("xtask", ""),
 ];
 
@@ -100,6 +102,7 @@ const FORBIDDEN: [(&str, &str); 4] = [
 pub fn tidy() -> Result<()> {
     let mut problems = Vec::new();
     dependencies(&mut problems)?;
+    features::check(&mut problems)?;
     let crates = shell::crates()?;
     clippy_files(&crates, &mut problems);
     sizes(&mut problems)?;
@@ -142,8 +145,11 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
         let name = own.name;
         let allowed = ALLOWED.iter().find(|(listed, _)| *listed == name).map_or("", |(_, allowed)| allowed);
         for target in package["targets"].as_array().into_iter().flatten() {
-            if name == "e2e" && target["test"] == true {
-                problems.push(format!("crate e2e: {} starts servers, so it needs `test = false`", target["name"]));
+            if name == "e2e" && target["test"] == true && target["name"] != "essentials" {
+                problems.push(format!(
+                    "crate e2e: {} would slow down `cargo test`, so it needs `test = false`",
+                    target["name"]
+                ));
             }
             if target["kind"][0] == "lib" {
                 doctests(name, target, problems)?;
@@ -235,7 +241,7 @@ fn sizes(problems: &mut Vec<String>) -> Result<()> {
 fn rust_files(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        if path.is_dir() {
+        if path.is_dir() && !path.ends_with("generated") {
             rust_files(&path, found)?;
         } else if path.extension().is_some_and(|ending| ending == "rs") {
             found.push(path);

@@ -145,6 +145,7 @@ async fn killed_while_catching_up() {
     assert!(counts.iter().all(|count| *count == counts[0]), "{counts:?}");
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     #[tokio::test]
     async fn a_member_of_etcd_catches_up_from_the_log_after_a_slow_snapshot() {

@@ -2,7 +2,7 @@
 //! repair, it stops only that member.
 
 use bytes::Bytes;
-use disk::{OsDisk, OsFile, SegmentPosition, SegmentReader, SegmentWriter};
+use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
 use http::Request;
 use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ async fn torn(title: &str, tear: impl Fn(&Path)) {
     assert!(cut.contains(path.file_name().and_then(|name| name.to_str()).expect("a name")), "{cut}");
 }
 
-fn open_segment(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
+fn open_segment(path: &Path) -> (OsDisk, SegmentReader) {
     let (directory, name) = (path.parent().expect("a directory"), path.file_name().expect("a name").to_string_lossy());
     let disk = OsDisk::new(directory).expect("the directory is there");
     let reader = SegmentReader::open(&disk, &name, SegmentPosition::Last).expect("a segment");
@@ -49,7 +49,7 @@ fn open_segment(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
 }
 
 /// Reads a segment to the end of its last frame. Preallocated zeros may follow.
-fn read_to_the_end(path: &Path) -> (OsDisk, SegmentReader<OsFile>) {
+fn read_to_the_end(path: &Path) -> (OsDisk, SegmentReader) {
     let (disk, mut reader) = open_segment(path);
     while reader.next().expect("valid frames").is_some() {}
     (disk, reader)

@@ -159,6 +159,7 @@ async fn a_delayed_write_is_not_proposed_during_an_alarm() {
     assert!(index().await - before <= 4);
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
     use std::time::Duration;

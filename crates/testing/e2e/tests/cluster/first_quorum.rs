@@ -110,6 +110,7 @@ async fn bootstrap_flags_are_ignored_with_a_warning_once_there_is_data() {
     assert!(found.contains(&command) && found.contains(&cluster.members[0].peer_url()), "{found}");
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, MemberListRequest};

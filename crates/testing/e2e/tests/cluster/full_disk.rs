@@ -147,6 +147,7 @@ async fn start(title: &str, count: u16, options: &str) -> (Cluster, SmallDisk) {
     (cluster, disk)
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
 
@@ -319,6 +320,7 @@ mod privileged {
 }
 
 /// These tests also need a small disk.
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

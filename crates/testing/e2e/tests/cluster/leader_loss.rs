@@ -86,6 +86,7 @@ async fn without_pre_vote_the_followers_wait_for_the_election_timeout() {
     }
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
     use testkit::{ELECTION, POLL};

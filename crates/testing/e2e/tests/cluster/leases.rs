@@ -190,6 +190,7 @@ async fn a_paused_leader_does_not_report_a_renewed_lease_as_expired() {
     }
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

@@ -2,6 +2,8 @@
 //!
 //! Each test file covers one guarantee. `records` is a shared helper.
 
+#![cfg_attr(not(feature = "all"), allow(dead_code, unused_imports, reason = "clippy checks with the feature"))]
+
 mod records;
 
 mod catch_up;
@@ -56,6 +58,7 @@ mod wal_dir;
 mod warnings;
 mod watching;
 mod watching_stalled;
+#[cfg(feature = "all")]
 mod with_etcd;
 
 use std::time::Duration;

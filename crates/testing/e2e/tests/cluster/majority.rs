@@ -113,6 +113,7 @@ async fn a_leader_without_its_majority() {
     lose_the_majority("majority-leader", true).await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

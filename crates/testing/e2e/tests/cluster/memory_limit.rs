@@ -177,6 +177,7 @@ async fn bodies_that_never_arrive_delay_no_other() {
     assert_eq!(cluster.client().activity(Default::default()).await.expect("the activity").delayed, []);
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

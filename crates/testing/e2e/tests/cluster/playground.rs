@@ -180,6 +180,7 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
         playground.wait_for("out", "Ctrl-C stops the cluster").await;
         let output = std::fs::read_to_string(directory.join("out")).expect("the banner");
         assert!(!output.contains("Kill a member"), "the playground ends with its only member: {output}");
+        assert_eq!(output.contains("This build is not optimised"), testkit::our_program().ends_with("debug/etcd"));
         let variables = output.lines().find(|line| line.trim().starts_with("export ")).unwrap_or_default();
         assert_eq!(variables.is_empty(), flags.len() == 2, "{output}");
         let lines: Vec<&str> = output.lines().filter(|line| line.contains("/etcdctl'")).map(str::trim).collect();
@@ -381,6 +382,7 @@ async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
     assert!(log() > before, "a restart appends to the log");
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

@@ -381,6 +381,7 @@ async fn an_empty_directory_when_all_start_at_once() {
     cluster.wait_until_consistent().await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, MemberRemoveRequest, MemberRemoveResponse};

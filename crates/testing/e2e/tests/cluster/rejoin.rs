@@ -287,6 +287,7 @@ async fn a_restart_with_the_old_flags_joins_during_a_replacement() {
 }
 
 /// These tests depend on short election timeouts, or wait for timeouts to pass.
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 
@@ -423,6 +424,7 @@ mod timed {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -73,6 +73,7 @@ async fn grow_and_repair(title: &str, records_limit: bool) {
     cluster.wait_until_consistent().await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

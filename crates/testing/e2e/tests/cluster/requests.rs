@@ -268,6 +268,7 @@ async fn refused_by_a_follower_too() {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -127,6 +127,7 @@ async fn a_watch_is_accepted_while_a_killed_leader_is_replaced() {
     assert!(created.expect("the stream is open").expect("the stream is open").created);
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

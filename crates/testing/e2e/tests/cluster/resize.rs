@@ -97,6 +97,7 @@ async fn a_cluster_shrinks_under_load_and_grows_again_over_old_data() {
     grow_and_shrink().await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     /// A client has half a second to leave a member.
     #[tokio::test]

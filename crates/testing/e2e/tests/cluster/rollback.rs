@@ -93,6 +93,7 @@ async fn all_members_are_rolled_back_in_turn_and_start_without_their_markers() {
     cluster.wait_until_consistent().await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -197,7 +197,7 @@ async fn a_snapshot_is_streamed_with_its_hash() {
     assert_eq!(remaining, Some(0));
     let (image, hash) = bytes.split_at(bytes.len() - 32);
     assert_eq!(Sha256::digest(image).as_slice(), hash);
-    let reader = store::snapshot::Reader::open(image).expect("an image of etcd");
+    let reader = store::snapshot::Reader::open(&image).expect("an image of etcd");
     let mut rows = 0;
     let count = |_| {
         rows += 1;

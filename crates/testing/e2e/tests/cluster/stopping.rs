@@ -67,6 +67,7 @@ async fn a_shutdown_of_all_members_loses_nothing() {
     cluster.wait_until_consistent().await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
     use proto::etcdserverpb::PutRequest;

@@ -68,6 +68,7 @@ async fn a_candidate_reports_its_applied_term() {
     lost_elections_change_no_term(testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     #[tokio::test]
     async fn a_candidate_reports_its_applied_term() {

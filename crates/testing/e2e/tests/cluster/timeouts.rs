@@ -128,6 +128,7 @@ async fn pending_requests_fail_at_shutdown() {
     assert!(is_closed || (status.code(), status.message()) == STOPPED, "{status:?}");
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

@@ -177,6 +177,7 @@ async fn a_member_that_installs_a_snapshot_knows_the_changes_and_the_ttls() {
     assert_eq!(succeed(port, "GET /b?wait=true&waitIndex=205").await["action"], "expire");
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 
@@ -199,6 +200,7 @@ mod with_tools {
     }
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
     use std::time::{Duration, Instant};

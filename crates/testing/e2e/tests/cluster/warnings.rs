@@ -146,6 +146,7 @@ async fn a_cluster_id_mismatch_is_logged_once_on_both_sides() {
     }
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

@@ -321,6 +321,7 @@ async fn a_watch_that_requires_a_leader() {
     watch_until_there_is_no_leader().await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

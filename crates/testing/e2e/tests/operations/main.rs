@@ -1,5 +1,7 @@
 //! What operators do: inspection, repairs, backups, and the migration from etcd. Also lease checkpoints and etcd's peer protocol.
 
+#![cfg_attr(not(feature = "all"), allow(dead_code, unused_imports, reason = "clippy checks with the feature"))]
+
 mod archive;
 mod guide;
 mod import;
@@ -8,10 +10,12 @@ mod namespaces;
 mod partitions;
 mod setup;
 
+#[cfg(feature = "all")]
 mod timed {
     mod checkpoints;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     mod peer_protocol;
 }

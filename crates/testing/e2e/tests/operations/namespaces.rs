@@ -453,6 +453,7 @@ async fn a_compacted_namespace_returns_from_an_archive_or_a_snapshot_file() {
     etcdctl(&line("--archive late.db --yes")).await.expect(1, &["shop exists", &format!("--rev {good}")]);
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use testkit::{etcd_3_5, etcd_3_7};
 

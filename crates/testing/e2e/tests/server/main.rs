@@ -1,5 +1,7 @@
 //! One member as its clients and operators see it: RPCs, the JSON gateway, listeners, TLS, metrics, start and stop.
 
+#![cfg_attr(not(feature = "all"), allow(dead_code, unused_imports, reason = "clippy checks with the feature"))]
+
 mod caller;
 mod single;
 
@@ -9,7 +11,6 @@ mod malformed;
 mod metrics;
 mod pages;
 mod rpc;
-mod scripts;
 mod secured;
 mod start;
 mod traces;

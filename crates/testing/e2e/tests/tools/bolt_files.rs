@@ -40,7 +40,7 @@ fn status(file: &str) -> (u64, u64, u64) {
 }
 
 fn read(image: &[u8]) -> Buckets {
-    let image = Image::open(image).unwrap();
+    let image = Image::open(&image).unwrap();
     let names = image.bucket_names().unwrap();
     let read_bucket = |name: &[u8]| {
         let bucket = image.bucket(name).unwrap().unwrap();

@@ -1,9 +1,8 @@
-//! The tests of the simulator: seeds, scenarios, and the mutants that test the checkers.
+//! The tests of the simulator: seeds, and the mutants that test the checkers.
 
 mod canary;
 mod detection;
 mod halts;
 mod histories;
-mod scenarios;
 mod seeds;
 mod sizes;

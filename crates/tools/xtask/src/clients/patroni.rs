@@ -2,7 +2,8 @@
 //! processes, and its namespaces ensure that none is left behind.
 
 use super::{prepare, require_python};
-use crate::{build, shell};
+use crate::build::Profile;
+use crate::shell;
 use anyhow::{Context, Result};
 use std::path::PathBuf;
 use std::process::{self, Command};
@@ -20,7 +21,8 @@ pub fn patroni() -> Result<()> {
     shell::require("unshare", "util-linux")?;
     let postgres = postgres_programs().context("PostgreSQL is missing: apt-get install postgresql")?;
     shell::run(in_namespaces(&Command::new("true"))).context("cannot create namespaces: run this step as root")?;
-    let bin = env::var_os("QUORATE_BIN").map_or_else(|| build::programs(&["etcd"]), |bin| Ok(bin.into()))?;
+    let bin =
+        env::var_os("QUORATE_BIN").map_or_else(|| Profile::Optimised.programs(&["etcd"]), |bin| Ok(bin.into()))?;
     let mut program = prepare::interpreter(&prepare::cache(), "gateway")?;
     // The user postgres may have no access to the target directory.
     let directory = env::temp_dir().join(format!("quorate-patroni-{}", process::id()));

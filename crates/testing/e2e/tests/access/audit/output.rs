@@ -164,6 +164,7 @@ async fn an_unusable_path_fails_the_start() {
     }
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
     use testkit::small_disk::SmallDisk;

@@ -183,6 +183,7 @@ async fn a_write_that_is_pending_at_a_stop_has_an_unknown_result() {
     assert_eq!(log.try_next(), None);
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

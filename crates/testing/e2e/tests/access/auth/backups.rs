@@ -110,6 +110,7 @@ async fn a_jwt_from_after_the_backup_reads_no_range() {
     use_a_later_jwt_after_a_restore("later-jwt", testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -76,6 +76,7 @@ async fn users_are_managed_with_json() {
     manage_users("gateway", ours(1)).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

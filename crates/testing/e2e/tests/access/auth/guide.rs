@@ -74,6 +74,7 @@ async fn the_example_works_as_written() {
     reader.fixture.finish().await;
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 

@@ -19,6 +19,7 @@ mod tokens;
 mod v2;
 mod watches;
 
+#[cfg(feature = "all")]
 mod with_etcd {
     mod mixed;
 }

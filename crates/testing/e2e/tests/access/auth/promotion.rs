@@ -71,6 +71,7 @@ async fn the_leader_promotes_automatically() {
     expect_voter(fixture).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

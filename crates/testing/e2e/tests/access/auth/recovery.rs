@@ -76,6 +76,7 @@ async fn a_snapshot_contains_users() {
     catch_up("snapshot", testkit::our_program(), testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -181,6 +181,7 @@ fn error_of(call: &Call, outcome: Outcome) -> Option<(Code, String)> {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -16,6 +16,7 @@ pub mod model;
 pub mod requests;
 pub mod server;
 
+#[cfg(feature = "all")]
 mod with_etcd {
     mod differential;
     mod grammar;

@@ -1,7 +1,9 @@
 //! A cluster forms from DNS SRV records or through a discovery service. A failed discovery leaves no data directory.
 
+#[cfg(feature = "all")]
 mod privileged;
 mod service;
+#[cfg(feature = "all")]
 mod with_etcd;
 
 use proto::etcdserverpb::{MemberListRequest, PutRequest};

@@ -207,6 +207,7 @@ async fn backups_with_one_revision_and_different_keys_form_no_cluster() {
     assert_eq!(http1::ask(first.peer_port, request).await.text().trim(), "history mismatch");
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

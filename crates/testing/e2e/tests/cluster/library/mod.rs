@@ -41,6 +41,7 @@ macro_rules! tests {
 
 tests!(testkit::ours);
 
+#[cfg(feature = "all")]
 mod with_etcd {
     mod v3_5 {
         tests!(testkit::etcd_3_5);

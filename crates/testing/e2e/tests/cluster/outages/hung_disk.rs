@@ -311,6 +311,7 @@ async fn clients_move_to_other_endpoints_or_resume_with_the_disk() {
     clients_move_on(&ours("etcdctl"), ROOT).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

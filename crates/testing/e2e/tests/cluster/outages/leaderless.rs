@@ -150,6 +150,7 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     assert_eq!(in_time("the event", compacted.recv()).await.unwrap().unwrap().events.len(), 1);
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use testkit::{etcd_3_5, etcd_3_7};

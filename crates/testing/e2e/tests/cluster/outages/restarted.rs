@@ -231,6 +231,7 @@ async fn a_crash_does_not_disable_authentication() {
     member.client().with_timeout(Some(SHORT_ELECTION)).range(read).await.expect_err("it needs a user");
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use testkit::{etcd_3_5, etcd_3_7};

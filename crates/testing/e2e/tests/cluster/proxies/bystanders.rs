@@ -255,6 +255,7 @@ async fn locks_block_no_other_call_if_a_balancer_accepts_one_connection() {
     until("the proxy is healthy", health).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

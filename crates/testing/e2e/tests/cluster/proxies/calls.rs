@@ -205,6 +205,7 @@ async fn synced_endpoints_outlive_the_given_one() {
     assert_eq!(http1::get(port, "/debug/pprof/").await.status, 404);
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     #[tokio::test]
     async fn proxies_of_both_programs_list_each_other() {

@@ -5,10 +5,13 @@ mod calls;
 mod gateway;
 mod outages;
 mod permissions;
+#[cfg(feature = "all")]
 mod privileged;
 mod start;
+#[cfg(feature = "all")]
 mod timed;
 mod watches;
+#[cfg(feature = "all")]
 mod with_tools;
 
 use bytes::Bytes;

@@ -59,6 +59,7 @@ async fn a_cached_range_does_not_outlast_a_restore_to_the_same_revision() {
 const LEADER: [(&str, &str); 1] = [("hasleader", "true")];
 
 /// These tests wait for the timeouts of the proxy.
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

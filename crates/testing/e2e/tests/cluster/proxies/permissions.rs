@@ -148,6 +148,7 @@ async fn every_caller_is_checked_by_a_member() {
     check(testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 
@@ -198,6 +199,7 @@ mod timed {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     #[tokio::test]
     async fn every_caller_is_checked_by_a_member_of_etcd() {

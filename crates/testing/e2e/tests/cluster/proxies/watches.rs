@@ -109,6 +109,7 @@ async fn clients_that_do_not_read_delay_no_other_and_take_bounded_memory() {
     assert_eq!(revisions_until(&mut slow, VALUES + 1).await, (2..=VALUES + 1).collect::<Vec<_>>());
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -68,8 +68,8 @@ async fn commands_resume_their_idle_streams() {
     direct.delete(holder).await.expect("a deletion");
     prints(&mut watch, "value", 1).await;
     prints(&mut elect, "value", 1).await;
-    assert_eq!(watch.log.through("value", |line| line == "value").await, "PUT\ne/k\nearly\nPUT\ne/k\nvalue\n");
-    assert_eq!(elect.log.through("value", |line| line == "value").await, "e/k\nearly\ne/k\nvalue\n");
+    assert_eq!(watch.terminate().await.log, "PUT\ne/k\nearly\nPUT\ne/k\nvalue\n");
+    assert_eq!(elect.terminate().await.log, "e/k\nearly\ne/k\nvalue\n");
     prints(&mut lock, "l/", 1).await;
     until("the value is mirrored", async || (value(&direct, "copy/k").await == "value").then_some(())).await;
 }

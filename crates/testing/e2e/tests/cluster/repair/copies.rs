@@ -161,6 +161,7 @@ async fn auto_rejoin_does_not_undo_a_second_restore_of_the_same_backup() {
     expect_refusal(member, &["a backup that was just restored", "stop all members"]).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -304,6 +304,7 @@ async fn only_a_listed_member_that_is_down_gets_a_snapshot() {
     assert_eq!(ask(source, id, from, "1").await, 410);
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 
@@ -324,6 +325,7 @@ mod timed {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -58,6 +58,7 @@ async fn all_members_are_damaged_at_different_places() {
     expect_values(&mut cluster.members[0]).await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

@@ -119,6 +119,7 @@ async fn an_idle_cluster_causes_one_upload_in_a_hundred_intervals() {
     archive.expect(&format!("--time {}", rfc_3339(start + 0.5)), &client, revision).await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
     use std::time::Duration;
@@ -144,6 +145,7 @@ mod timed {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use testkit::{etcd_3_5, etcd_3_7};

@@ -63,6 +63,7 @@ async fn only_the_key_of_a_recipient_reads_an_encrypted_archive() {
     assert!(ran.code != 0 && !ran.stderr.contains(KEYS[0].1), "{ran:?}");
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 

@@ -209,6 +209,7 @@ async fn restores_equal_what_the_cluster_held() {
     compare(our_program(), 60, false, &[quorate()]).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use testkit::{etcd_3_5, etcd_3_7};

@@ -14,6 +14,7 @@ mod timelines;
 mod times;
 mod users;
 
+#[cfg(feature = "all")]
 pub mod with_tools {
     mod azure;
     mod proxy;

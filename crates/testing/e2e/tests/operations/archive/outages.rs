@@ -100,6 +100,7 @@ async fn mistakes_in_a_command_are_refused_at_its_start() {
     archive.etcdutl("list").await.expect(1, &[&archive.location]);
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
     use testkit::small_disk::SmallDisk;

@@ -188,6 +188,7 @@ async fn only_a_given_flag_shortens_the_retention() {
     tokio::join!(forgotten_flag(our_program(), "90d"), forgotten_flag(our_program(), "unknown"));
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use testkit::etcd_3_7;
 
@@ -197,6 +198,7 @@ mod with_etcd {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
     use testkit::clock;
@@ -227,6 +229,7 @@ mod with_tools {
     }
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
     use testkit::small_disk::SmallDisk;

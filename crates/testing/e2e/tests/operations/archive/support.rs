@@ -104,7 +104,7 @@ impl Archive {
         let report = self.etcdutl(&format!("restore --output {} -w json {flags}", file.display())).await.json();
         let bytes = std::fs::read(&file).expect("the file exists");
         let mut keys = BTreeMap::new();
-        let metadata = Reader::open(&bytes[..]).expect("a snapshot").rows(|row| {
+        let metadata = Reader::open(&bytes).expect("a snapshot").rows(|row| {
             if row.tombstone || row.key.is_empty() {
                 keys.remove(&row.key);
             } else {

@@ -8,14 +8,17 @@ mod repairs;
 pub mod secured;
 mod terminal;
 
+#[cfg(feature = "all")]
 mod timed {
     mod stale;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     mod migration;
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     mod advice;
     mod archive;

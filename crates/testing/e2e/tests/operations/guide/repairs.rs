@@ -78,6 +78,7 @@ async fn add_removed(page: Page, mut cluster: Cluster, scheme: &str) {
     assert!(has(&cluster.members[2].client(), "before").await);
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
     use testkit::small_disk::SmallDisk;
@@ -123,6 +124,7 @@ mod privileged {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
     use std::path::Path;

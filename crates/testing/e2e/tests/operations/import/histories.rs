@@ -61,6 +61,7 @@ async fn a_fork_is_shown_with_its_last_shared_revision() {
     expect(dir, "salvage base two --output two.db", 0, &["Reached revision 5"]);
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     #[tokio::test]
     async fn positions_tell_the_histories_of_etcd_apart() {

@@ -2,12 +2,14 @@
 //! surviving members.
 
 mod histories;
+#[cfg(feature = "all")]
 mod privileged;
 mod round_trip;
 mod salvage;
 mod stray;
 mod survivors;
 
+#[cfg(feature = "all")]
 mod with_etcd {
     mod exported;
     mod members_of_3_5;

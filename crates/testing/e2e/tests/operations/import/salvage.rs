@@ -92,6 +92,7 @@ async fn three_damaged_members_are_salvaged() {
     salvage_and_restore("salvage-ours", testkit::ours("etcdutl"), testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     #[tokio::test]
     async fn etcd_restores_a_salvaged_snapshot() {

@@ -29,6 +29,7 @@ async fn from_surviving_quorate_members() {
     from_survivors("survivors-ours", testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

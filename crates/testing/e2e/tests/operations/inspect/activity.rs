@@ -42,6 +42,7 @@ async fn the_activity_of_all_members_shows_only_what_the_user_may_read() {
     assert!(!["secret", "root"].iter().any(|word| of_friend.to_string().contains(word)), "{of_friend}");
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use crate::inspect::support::put;

@@ -85,6 +85,7 @@ async fn staying_equal(mut cluster: Cluster, peers: usize) {
     assert!(cluster.terminate_all().await.iter().all(|it| !it.log.contains(DIFFER)));
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 
@@ -187,6 +188,7 @@ mod with_tools {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use testkit::etcd_3_5;

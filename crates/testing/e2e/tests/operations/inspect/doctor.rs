@@ -260,6 +260,7 @@ async fn expiring(program: PathBuf) -> (Cluster, certificates::Certificates, Str
     (cluster, files, finding)
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 
@@ -277,6 +278,7 @@ mod with_tools {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use testkit::{etcd_3_5, etcd_3_7};

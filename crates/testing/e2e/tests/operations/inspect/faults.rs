@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use testkit::{Cluster, Process};
 
 /// These wait for timeouts and probes of the members.
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 
@@ -75,6 +76,7 @@ mod timed {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 
@@ -187,6 +189,7 @@ mod with_tools {
     }
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
 

@@ -56,6 +56,7 @@ async fn with_users_a_renewal_waits_for_no_disk() {
     assert!(testkit::in_time("a renewal", root.lease_keep_alive_once(LEASE)).await.expect("a renewal").ttl > 0);
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 
@@ -167,6 +168,7 @@ mod timed {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

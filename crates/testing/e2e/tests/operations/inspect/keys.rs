@@ -265,6 +265,7 @@ async fn the_commands_need_the_permission_for_their_keys() {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -1,5 +1,6 @@
 //! The commands that the messages of `etcdctl` advise.
 
+#[cfg(feature = "all")]
 mod with_tools {
     use crate::inspect::operator::{HASTY, Operator, Style, add_users, plan, prepare, raise, secured};
     use proto::etcdserverpb::AlarmType;

@@ -3,6 +3,7 @@
 use super::operator::{HASTY, Operator, Style, add_users, plan, secured};
 use testkit::{certificates, our_program};
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 

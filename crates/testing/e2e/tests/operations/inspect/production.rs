@@ -225,6 +225,7 @@ async fn an_unfinished_rotation_is_found() {
     found(&cluster.members[0], &[FEW, NO_BACKUP]).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -61,6 +61,7 @@ async fn forward(leader: &Member, files: &Certificates, from: u64, change: Vec<u
     changes::forward_over(stream, leader, from, change).await;
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::*;
 
@@ -185,6 +186,7 @@ mod with_tools {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     #[tokio::test]
     async fn a_replacement_that_cannot_reach_the_leader_of_etcd_ends_and_resumes() {

@@ -1,6 +1,7 @@
 //! The histories of five members that run on both sides of a partition.
 
 mod network;
+#[cfg(feature = "all")]
 mod timed;
 
 use crate::inspect::support::{Ran, run};

@@ -143,6 +143,7 @@ async fn doctor_finds_an_archive_without_encryption_or_beside_the_data() {
     expect(&Setup::start("setup-risk-plain", 1, &flags).await, [true, false]).await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::{Setup, archivers, expect_archived, start};
     use std::time::{Duration, Instant};

@@ -114,6 +114,7 @@ async fn no_write_fails_during_ten_renewals_and_a_rotation() {
     assert!(errors.iter().all(|error| error.to_string().contains("expired")), "{errors:#?}");
 }
 
+#[cfg(feature = "all")]
 mod timed {
     #[tokio::test]
     async fn no_connection_fails_during_ten_renewals_and_a_rotation() {

@@ -151,6 +151,7 @@ async fn ipv4_ipv6_and_localhost_form_one_cluster() {
     expect_healthy(&mut Setup::plan("setup-hosts", &hosts, "").await, &hosts).await;
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::{Setup, expect_healthy};
     use testkit::dns::{self, Dns};

@@ -12,13 +12,16 @@ mod members;
 mod mint;
 mod names;
 mod operator;
+#[cfg(feature = "all")]
 mod privileged;
 mod probe;
 mod recovery;
 mod released;
 mod restores;
 mod revocations;
+#[cfg(feature = "all")]
 mod with_etcd;
+#[cfg(feature = "all")]
 mod with_tools;
 
 use quorate_client::{Client, Config, Tls};

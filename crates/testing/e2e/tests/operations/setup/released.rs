@@ -65,6 +65,7 @@ async fn expect_separate_keys(setup: &Setup) {
     expect_all_refused(setup.cluster.members[0].client_port, &credentials(setup, &[mint::named("root")]).await).await;
 }
 
+#[cfg(feature = "all")]
 mod with_tools {
     use super::super::certificates::rotate;
     use super::{Setup, copy_host, expect_separate_keys, expect_warning_about};

@@ -17,7 +17,7 @@ fn ours() -> PathBuf {
     let program = testkit::ours("examples/checkpointing_member");
     assert!(
         program.is_file(),
-        "{} is missing: run `cargo build --workspace --example checkpointing_member`",
+        "{} is missing: run `cargo build --features all --example checkpointing_member`",
         program.display()
     );
     program

@@ -153,6 +153,7 @@ mod idle {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -119,6 +119,7 @@ async fn responses_match_etcd() {
     expect_recorded_responses(testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -232,6 +232,7 @@ async fn clients_that_do_not_read_cost_little_memory() {
     assert!(held < HELD_BYTES_MAX, "{held} bytes for {STREAMS} clients");
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -100,6 +100,7 @@ async fn a_websocket_needs_its_version() {
     assert_eq!(ask(&member, "/v3/watch", &[("sec-websocket-version", "8")]).await.status(), 400);
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

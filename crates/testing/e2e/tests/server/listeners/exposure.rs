@@ -96,6 +96,7 @@ async fn without_the_gateway_only_the_client_port_serves_data() {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use testkit::etcd_3_7;

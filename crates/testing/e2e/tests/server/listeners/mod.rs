@@ -6,6 +6,7 @@ mod exposure;
 mod lenient;
 mod members;
 mod open_files;
+#[cfg(feature = "all")]
 mod privileged;
 mod refused;
 mod rejected;

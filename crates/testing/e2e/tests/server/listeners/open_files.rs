@@ -137,6 +137,7 @@ async fn a_low_limit_is_reported_at_the_start() {
     cluster.members[0].logged("too low for --quota-backend-bytes").await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
     use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse};

@@ -82,6 +82,7 @@ async fn an_authority_may_be_anything() {
     every_request_is_answered(testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

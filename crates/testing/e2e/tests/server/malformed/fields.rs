@@ -220,6 +220,7 @@ async fn txn_nesting_is_limited() {
     expect(send_nested(testkit::our_program(), depths).await);
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -211,6 +211,7 @@ async fn every_method_accepts_gzip() {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -98,6 +98,7 @@ async fn unusual_headers_affect_only_their_own_call() {
     only_the_call_is_affected(testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -268,6 +268,7 @@ async fn idle_connections_do_not_block_other_clients() {
     call_beside_idle_connections().await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

@@ -28,6 +28,7 @@ macro_rules! tests {
     )+};
 }
 
+#[cfg(feature = "all")]
 mod timed {
     tests!(testkit::our_program());
 

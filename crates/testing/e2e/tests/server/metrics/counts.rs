@@ -93,6 +93,7 @@ async fn a_small_load_produces_etcds_values() {
     expect_etcds_values("metrics-counts", testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -7,4 +7,5 @@ mod counts;
 mod families;
 mod rules;
 mod streams;
+#[cfg(feature = "all")]
 mod timed;

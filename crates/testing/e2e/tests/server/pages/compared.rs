@@ -160,6 +160,7 @@ async fn pages_match_etcd() {
     assert!(differences.is_empty(), "{differences}");
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -111,6 +111,7 @@ async fn shutdown_ends_open_streams() {
     stop_with_an_open_stream().await;
 }
 
+#[cfg(feature = "all")]
 mod timed {
     use super::*;
 

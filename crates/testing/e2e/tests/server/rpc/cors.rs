@@ -64,6 +64,7 @@ async fn options_requests_succeed_and_cors_headers_are_set() {
     check_cors(testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -108,6 +108,7 @@ async fn every_rpc_has_its_header() {
     check(testkit::our_program()).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 

@@ -2,4 +2,5 @@
 
 mod refusals;
 mod targets;
+#[cfg(feature = "all")]
 mod with_etcd;

@@ -123,6 +123,7 @@ async fn an_unusable_file_fails_the_start() {
     }
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
     use serde_json::Value;

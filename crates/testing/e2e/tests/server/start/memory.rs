@@ -38,6 +38,7 @@ fn a_limit_on_locked_memory_fails_the_start() {
     assert!(output.contains("the limit on locked memory (RLIMIT_MEMLOCK) is 65536 bytes"), "{output}");
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
     use rustix::process::{Resource, getrlimit};

@@ -46,6 +46,7 @@ async fn a_signal_during_recovery_terminates_immediately() {
     }
 }
 
+#[cfg(feature = "all")]
 mod privileged {
     use super::*;
     use rustix::process::{Pid, kill_process};

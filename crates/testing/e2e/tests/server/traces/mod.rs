@@ -1,6 +1,7 @@
 //! Distributed tracing, as a collector sees it.
 
 mod collector;
+#[cfg(feature = "all")]
 mod with_etcd;
 
 use crate::single::Single;

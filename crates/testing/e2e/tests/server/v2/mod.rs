@@ -4,6 +4,7 @@ mod answers;
 mod refusals;
 mod storage;
 mod waits;
+#[cfg(feature = "all")]
 mod with_etcd;
 
 use crate::single::Single;

@@ -136,7 +136,7 @@ fn auth_entries_are_applied_as_in_etcd() {
     }
 
     let entries = committed(&client.etcd);
-    let new_store = || Store::create(SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap();
+    let new_store = || Store::create(&SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap();
     let mut store = new_store();
     let mut outcomes = store.apply(&entries, &|_| true).unwrap().outcomes;
     // The health check at the start lists alarms.
@@ -149,7 +149,7 @@ fn auth_entries_are_applied_as_in_etcd() {
     }
 
     let mut installed = new_store();
-    installed.import(&saved[..], Default::default(), store::Term(1)).unwrap();
+    installed.import(&saved, Default::default(), store::Term(1)).unwrap();
     let theirs = pairs(&saved);
     for ours in [pairs(&image_of(&store)), pairs(&image_of(&installed))] {
         for bucket in ["auth", "authRoles", "authUsers", "key", "lease"] {

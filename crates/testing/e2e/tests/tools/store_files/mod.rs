@@ -64,7 +64,7 @@ fn write_history(etcd: &Etcd) -> String {
 
 fn read(bytes: &[u8]) -> (Metadata, Vec<Record>) {
     let mut rows = Vec::new();
-    let metadata = Reader::open(bytes).unwrap().rows(|row| {
+    let metadata = Reader::open(&bytes).unwrap().rows(|row| {
         rows.push(row);
         Ok(())
     });
@@ -100,7 +100,7 @@ fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
 
 type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
 
-fn image_of(store: &Store<SimDisk>) -> Vec<u8> {
+fn image_of(store: &Store) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut sink = |piece: &[u8]| {
         bytes.extend_from_slice(piece);
@@ -112,7 +112,7 @@ fn image_of(store: &Store<SimDisk>) -> Vec<u8> {
 
 /// Every pair of an image, by bucket.
 fn pairs(bytes: &[u8]) -> BTreeMap<Vec<u8>, Pairs> {
-    let image = Image::open(bytes).unwrap();
+    let image = Image::open(&bytes).unwrap();
     let pairs = |name: &[u8]| {
         let bucket = image.bucket(name).unwrap().unwrap();
         bucket.entries().map(|pair| pair.map(|(key, value)| (key.to_vec(), value.to_vec())).unwrap()).collect()
@@ -144,10 +144,10 @@ fn images_are_compatible_in_both_directions() {
 
     // A store installs the image, restarts and writes the same pairs.
     let disk = SimDisk::new(1, SimFaults::default());
-    let mut store = Store::create(disk.clone(), "store", Settings::default()).unwrap();
-    store.install(&saved[..], metadata.applied, metadata.term, metadata.roster.conf_state().clone()).unwrap();
+    let mut store = Store::create(&disk, "store", Settings::default()).unwrap();
+    store.install(&saved, metadata.applied, metadata.term, metadata.roster.conf_state().clone()).unwrap();
     drop(store);
-    let store = Store::open(disk, "store", Settings::default()).unwrap();
+    let store = Store::open(&disk, "store", Settings::default()).unwrap();
     for revision in 31..=current {
         assert_eq!(store.view().hash_kv(revision).unwrap().hash, hash_kv(&metadata, &rows, revision));
     }
@@ -293,7 +293,7 @@ fn applying_the_log_of_etcd_gives_the_same_state() {
     let saved = fs::read(&saved).unwrap();
 
     let entries = committed(&etcd);
-    let mut store = Store::create(SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap();
+    let mut store = Store::create(&SimDisk::new(1, SimFaults::default()), "store", Settings::default()).unwrap();
     for batch in entries.chunks(7) {
         store.apply(batch, &|_| true).unwrap();
     }

@@ -89,6 +89,7 @@ async fn scripts_pass() {
     LocalSet::new().run_until(run_all(&testkit::our_program(), false)).await;
 }
 
+#[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
 
