@@ -203,8 +203,9 @@ async fn a_learner_without_entries_finds_its_new_id_when_the_cluster_returns() {
     let mut cluster = Cluster::plan("resize-again", 3, &[&FLAGS[..], &["--strict-reconfig-check=false"]].concat());
     let start_alone = async |member: &mut Member| {
         member.start();
-        until("the peer port is open", async || http1::connect(member.peer_port).await.ok()).await;
-        assert_eq!(http1::get(member.peer_port, "/members").await.status, 200);
+        // A start opens the port for a moment to see that it is free, so a connection proves nothing.
+        let members = until("the peer port serves", async || http1::try_get(member.peer_port, "/members").await.ok());
+        assert_eq!(members.await.status, 200);
     };
     start(&mut cluster, 0..2);
     await_size(&cluster, 2).await;
