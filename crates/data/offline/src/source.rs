@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use disk::{Disk, OsDisk};
+use disk::OsDisk;
 use member::migration;
 use store::snapshot::{self, WriteError};
 use store::{Entry, EntryKind, Settings, Store, View};

@@ -1,4 +1,6 @@
-//! Runs each scenario with a few seeds.
+//! Runs each scenario of the simulator.
+//!
+//! `cargo test` runs the first seed of each row. The step `sim` runs all, with an optimised build.
 
 use sim::faults::NAMES;
 use sim::scenario::{self, Scenario, Variant};
@@ -6,6 +8,7 @@ use sim::{Settings, run};
 
 /// Runs the seeds below `seeds`. Each kind of fault that the scenario injects must have an effect.
 fn run_seeds(seeds: u64, scenario: Scenario) {
+    let seeds = if cfg!(debug_assertions) { 1 } else { seeds };
     for seed in 0..seeds {
         let kinds = scenario(Variant::of(seed)).kinds;
         for (kind, name) in NAMES.iter().enumerate().filter(|&(kind, _)| kinds.drawn[kind] > 0) {

@@ -5,12 +5,12 @@ use anyhow::Result;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// How the code under test is compiled. Both profiles keep debug assertions and overflow checks.
+/// How the code under test is compiled. Both profiles keep the overflow checks.
 #[derive(Clone, Copy)]
 pub enum Profile {
     /// The build of `cargo test`.
     Dev,
-    /// For long simulations, sustained load, and bounds on time or memory.
+    /// For sustained load, and for bounds on time or memory.
     Optimised,
 }
 
@@ -25,7 +25,7 @@ impl Profile {
     }
 
     /// The directory that holds its programs.
-    pub fn directory(self) -> PathBuf {
+    fn directory(self) -> PathBuf {
         shell::target().join(match self {
             Profile::Dev => "debug",
             Profile::Optimised => "optimised",

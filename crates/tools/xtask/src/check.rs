@@ -58,16 +58,8 @@ const REQUIRED_FAULTS: [&str; 22] = [
 ];
 
 /// The packages of `--quick`. They need no async runtime and no C compiler, so they build quickly.
-const CORE: [&str; 8] = [
-    "quorate-bolt",
-    "quorate-disk",
-    "quorate-member",
-    "quorate-proto",
-    "quorate-raft",
-    "quorate-store",
-    "scenarios",
-    "sim",
-];
+const CORE: [&str; 7] =
+    ["quorate-bolt", "quorate-disk", "quorate-member", "quorate-proto", "quorate-raft", "quorate-store", "sim"];
 
 const FORMAT: Step =
     ("format", || shell::run(shell::cargo(&["fmt", "--all", "--check"])).context("`cargo x fix` formats"));
@@ -224,13 +216,15 @@ pub fn sim_unlimited_faults(seed: Option<u64>, seeds: Option<u64>) -> Result<()>
 
 /// Builds the simulator without the rest of the workspace, and returns its path.
 fn simulator() -> Result<PathBuf> {
-    shell::run(Profile::Optimised.cargo(&["build", "-q", "--package=sim", "--bin=sim"]))?;
-    Ok(Profile::Optimised.directory().join("sim"))
+    shell::run(shell::cargo(&["build", "-q", "--profile=explorer", "--package=sim", "--bin=sim"]))?;
+    Ok(shell::target().join("explorer/sim"))
 }
 
-/// Runs the simulator on its mutants and on many seeds.
+/// Runs the simulator on all seeds of its scenarios, on its mutants, and on many random seeds.
 fn simulate() -> Result<()> {
-    shell::run(Profile::Optimised.cargo(&["test", "-q", "--package=sim", "--test=simulation"]))?;
+    let mut tests = shell::cargo(&["test", "-q", "--profile=explorer"]);
+    tests.args(["--package=scenarios", "--test=scenarios", "--package=sim", "--test=simulation"]);
+    shell::run(tests)?;
 
     let program = simulator()?;
     [("seeds", CHECK_SEEDS), ("unlimited-faults", CHECK_SEEDS_UNLIMITED_FAULTS)].iter().try_for_each(|(kind, seeds)| {
@@ -242,8 +236,7 @@ fn simulate() -> Result<()> {
 
 /// Runs every order of four mistakes of an operator, and longer random ones.
 fn explore_histories() -> Result<()> {
-    shell::run(shell::cargo(&["build", "-q", "--profile", "explorer", "--package", "sim", "--bin", "sim"]))?;
-    let program = shell::target().join("explorer/sim");
+    let program = simulator()?;
     [["seeds", "20000"], ["orders", "4"]].iter().try_for_each(|arguments| {
         let mut command = Command::new(&program);
         command.current_dir(shell::root()).arg("histories").args(arguments);

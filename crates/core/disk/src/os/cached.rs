@@ -8,7 +8,7 @@ thread_local! {
     static HAS_MISSED: Cell<Option<bool>> = const { Cell::new(None) };
 }
 
-/// Runs `work`, and fails each of its reads of an [`OsFile`](super::OsFile) that would wait for the device. Returns
+/// Runs `work`, and fails each of its reads from an [`OsDisk`](super::OsDisk) that would wait for the device. Returns
 /// `None` after such a read. The caller then repeats the work on a thread that may wait, so it must have no effects.
 ///
 /// If the file system cannot tell what is cached, the reads wait.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::SegmentError;
 use super::layout::{FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, MARK_KIND, SegmentHeader, salt_of_frame};
 use super::reader::{Frame, SegmentPosition, SegmentReader, Tail};
-use crate::{Disk, DiskFile, LenientFile, OpenMode};
+use crate::{Disk, LenientFile, OpenMode};
 
 /// This many consecutive frames confirm the salt of a segment without a header. Two suffice at the end of the file.
 const SALT_FRAMES: usize = 8;

@@ -10,7 +10,6 @@
 use super::combiner::{Closed, Combiner, Queue};
 use super::fail::{Fatal, LogKind};
 use super::inbox::Inbox;
-use disk::Disk;
 use member::core::Input;
 use member::log::{Log, Release};
 use member::{Fault, limits};

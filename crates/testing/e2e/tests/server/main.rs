@@ -1,6 +1,9 @@
 //! One member as its clients and operators see it: RPCs, the JSON gateway, listeners, TLS, metrics, start and stop.
 
-#![cfg_attr(not(feature = "all"), allow(dead_code, unused_imports, reason = "clippy checks with the feature"))]
+#![cfg_attr(
+    not(feature = "all"),
+    allow(dead_code, unused_imports, unused_macros, reason = "clippy checks with the feature")
+)]
 
 mod caller;
 mod single;
