@@ -2,7 +2,6 @@
 
 use crate::store_fixture::{empty, read_all};
 use bytes::Bytes;
-use disk::SimDisk;
 use member::ids::Term;
 use prost::Message;
 use proto::etcdserverpb as pb;

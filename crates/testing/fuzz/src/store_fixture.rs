@@ -1,6 +1,6 @@
 //! The store on a simulated disk that several targets use.
 
-use disk::{Disk, SimDisk, SimFaults};
+use disk::{SimDisk, SimFaults};
 use member::ids::MemberId;
 use store::{Settings, Store};
 

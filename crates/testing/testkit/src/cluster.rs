@@ -95,7 +95,7 @@ impl Cluster {
     /// Waits as [`Member::kill_when_durable`] does, for all running members, and leaves them running.
     pub async fn wait_until_durable(&self) {
         for member in self.members.iter().filter(|member| member.is_running()) {
-            durable::wait(member).await;
+            durable::wait(&member.name, &member.data, &member.client()).await;
         }
     }
 

@@ -5,9 +5,9 @@
 //! awaited.
 
 use crate::damage::{self, Log};
-use crate::member::Member;
 use crate::wait::until;
 use proto::etcdserverpb::MemberListRequest;
+use quorate_client::Client;
 use std::path::Path;
 
 const SEGMENT_HEADER_BYTES: usize = 32;
@@ -22,11 +22,10 @@ struct Position {
 }
 
 /// Waits until the files of a voter have all that its cluster has committed. This needs a quorum.
-pub(crate) async fn wait(member: &Member) {
-    let Member { name, data, .. } = member;
+pub(crate) async fn wait(name: &str, data: &Path, client: &Client) {
     let status = until(&format!("{name} has applied the committed entries"), async || {
-        member.client().member_list(MemberListRequest { linearizable: true }).await.ok()?;
-        member.status().await
+        client.member_list(MemberListRequest { linearizable: true }).await.ok()?;
+        client.status().await.ok()
     })
     .await;
 

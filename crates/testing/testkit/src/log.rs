@@ -1,21 +1,17 @@
 //! The log files of processes. A missing file counts as empty.
 //!
 //! A separate thread writes the log of a member. A line can therefore appear after the response to its request, and
-//! SIGKILL can lose it. This module must never return "the log so far": a test waits for a line with [`Log`], or gets
+//! SIGKILL can lose it. No assertion may depend on "the log so far": a test waits for a line with [`Log`], or gets
 //! all lines from [`Stopped`].
 
-use crate::process::Process;
+use crate::process::{CUT, Process};
 use crate::wait::{POLL, TIMEOUT};
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-/// Ends a line that the previous process left incomplete. SIGKILL can interrupt even a single write.
-const CUT: &str = " [cut off]\n";
 /// Lines of a log that are shown when a wait times out.
 const TIMEOUT_LINES: usize = 20;
 
@@ -194,19 +190,6 @@ impl<'a> Search<'a> {
         }
         None
     }
-}
-
-/// Opens the log for a new process, whose output then begins on a new line.
-pub(crate) fn append(log: &Path) -> io::Result<File> {
-    let mut file = File::options().create(true).append(true).open(log)?;
-    if let Some(offset) = file.metadata()?.len().checked_sub(1) {
-        let mut last = [0];
-        File::open(log)?.read_exact_at(&mut last, offset)?;
-        if last != *b"\n" {
-            file.write_all(CUT.as_bytes())?;
-        }
-    }
-    Ok(file)
 }
 
 /// The lines of a log, without those that the end of a process cut off.

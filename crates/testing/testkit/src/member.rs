@@ -1,8 +1,8 @@
 //! The launcher: one member of Quorate or etcd, with its flags and its process.
 
-use crate::log::{self, Log, Stopped};
+use crate::log::{Log, Stopped};
 use crate::ports::Ports;
-use crate::process::Process;
+use crate::process::{Process, open_log};
 use crate::slow_disk::SlowDisk;
 use crate::wait::TIMEOUT;
 use crate::{command, durable};
@@ -174,7 +174,7 @@ impl Member {
     pub fn try_start(&mut self) -> io::Result<()> {
         assert!(self.process.is_none(), "{} is already running", self.name);
         // This reads the log, which would block forever in the thread that a slow disk intercepts.
-        let log = log::append(self.log.path())?;
+        let log = open_log(self.log.path())?;
         let run = self.log.rest();
 
         let spawn = || Process::spawn_into(&mut self.command(), log);
@@ -245,7 +245,7 @@ impl Member {
     /// The member must be a running voter with a quorum, and accept [`Member::client`].
     pub async fn kill_when_durable(&mut self) {
         assert!(self.is_running(), "{} is not running", self.name);
-        durable::wait(self).await;
+        durable::wait(&self.name, &self.data, &self.client()).await;
         self.crash();
     }
 

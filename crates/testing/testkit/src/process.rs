@@ -3,11 +3,28 @@
 use crate::wait::TIMEOUT;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
+
+/// Ends a line that the previous process left incomplete. SIGKILL can interrupt even a single write.
+pub(crate) const CUT: &str = " [cut off]\n";
+
+/// Opens the log for a new process, whose output then begins on a new line.
+pub(crate) fn open_log(log: &Path) -> io::Result<File> {
+    let mut file = File::options().create(true).append(true).open(log)?;
+    if let Some(offset) = file.metadata()?.len().checked_sub(1) {
+        let mut last = [0];
+        File::open(log)?.read_exact_at(&mut last, offset)?;
+        if last != *b"\n" {
+            file.write_all(CUT.as_bytes())?;
+        }
+    }
+    Ok(file)
+}
 
 /// A running process. Dropping it sends SIGKILL and waits for the exit.
 #[derive(Debug)]
@@ -33,7 +50,7 @@ impl Process {
     /// # Errors
     /// If the log cannot be opened, or the program cannot be started.
     pub fn spawn_logged(command: &mut Command, log: &Path) -> io::Result<Process> {
-        Process::spawn_into(command, crate::log::append(log)?)
+        Process::spawn_into(command, open_log(log)?)
     }
 
     /// Like [`Process::spawn_logged`], with a log that is already open.

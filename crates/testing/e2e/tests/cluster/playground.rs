@@ -105,6 +105,11 @@ fn refused(directory: &Path, base_port: u16, flags: &[&str]) -> String {
     std::fs::read_to_string(directory.join("refused")).expect("it was written")
 }
 
+/// Whether the program under test comes from the profile `dev`, or from one that inherits it.
+fn is_quick_build() -> bool {
+    ["debug/etcd", "optimised/etcd"].iter().any(|path| testkit::our_program().ends_with(path))
+}
+
 fn put() -> PutRequest {
     PutRequest { key: "name".into(), value: "joe".into(), ..PutRequest::default() }
 }
@@ -180,7 +185,7 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
         playground.wait_for("out", "Ctrl-C stops the cluster").await;
         let output = std::fs::read_to_string(directory.join("out")).expect("the banner");
         assert!(!output.contains("Kill a member"), "the playground ends with its only member: {output}");
-        assert_eq!(output.contains("This build is not optimised"), testkit::our_program().ends_with("debug/etcd"));
+        assert_eq!(output.contains("This build is not optimised"), is_quick_build());
         let variables = output.lines().find(|line| line.trim().starts_with("export ")).unwrap_or_default();
         assert_eq!(variables.is_empty(), flags.len() == 2, "{output}");
         let lines: Vec<&str> = output.lines().filter(|line| line.contains("/etcdctl'")).map(str::trim).collect();

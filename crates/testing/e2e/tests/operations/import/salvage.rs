@@ -78,6 +78,7 @@ async fn salvage_and_restore(title: &str, by: PathBuf, program: PathBuf) {
 async fn a_log_that_was_set_aside_on_its_own_file_system_is_read() {
     let mut cluster = Cluster::start("salvage-beside", 1, &[]).await;
     cluster.client().kv().put("key", "value").await.unwrap();
+    // Only the write-ahead log is salvaged, and it has every acknowledged write.
     cluster.crash_all();
     let member = cluster.members[0].data.join("member");
     std::fs::rename(member.join("log"), member.join("moved")).unwrap();

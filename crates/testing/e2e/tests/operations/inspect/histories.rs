@@ -184,7 +184,7 @@ async fn a_fork_after_a_rollback_is_shown_with_its_shared_revision() {
 #[tokio::test]
 async fn a_forgotten_machine_is_a_warning_and_no_replacement_is_advised() {
     let (mut cluster, _) = start("doctor-forgotten").await;
-    cluster.crash_all();
+    cluster.kill_all_when_durable().await;
     let [client, peer] = [6, 7].map(|number| cluster.ports.port(number));
     let mut forgotten = Member::new("forgotten", testkit::our_program(), &cluster.directory, client, peer);
     forgotten.add_identity_flags();

@@ -28,7 +28,7 @@ pub(super) async fn credentials(setup: &Setup, subjects: &[CertificateParams]) -
             });
             mint::sign(&signer, subject, &chained);
             mint::sign(&signer, subject, &bare);
-            let chain = fs::read_to_string(&bare.certificate).unwrap_or_default();
+            let chain = fs::read_to_string(&bare.certificate).expect("it can be read");
             fs::write(&bare.certificate, mint::certificates(&chain)[0]).expect("it can be written");
             let mut further = subject.clone();
             further.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -47,11 +47,11 @@ pub(super) fn like(other: &Pair) -> CertificateParams {
 
 /// Writes a new key, and its certificate followed by the chain of the signer.
 pub(super) fn sign(signer: &Pair, parameters: &CertificateParams, output: &Pair) {
-    let text = fs::read_to_string(&signer.key).unwrap_or_default();
+    let text = fs::read_to_string(&signer.key).expect("it can be read");
     let signing_key = KeyPair::from_pem(&text[text.find("-----BEGIN PRIVATE").expect("a key")..]).expect("a key");
     let key = KeyPair::generate().expect("a key");
     let certificate = parameters.signed_by(&key, &Issuer::new(like(signer), signing_key)).expect("a certificate");
-    let chain = certificates(&fs::read_to_string(&signer.certificate).unwrap_or_default()).concat();
+    let chain = certificates(&fs::read_to_string(&signer.certificate).expect("it can be read")).concat();
     fs::write(&output.certificate, certificate.pem() + &chain).expect("it can be written");
     fs::write(&output.key, key.serialize_pem()).expect("it can be written");
 }
