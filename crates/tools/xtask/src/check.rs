@@ -78,7 +78,7 @@ const QUICK: [Step; 5] = [
 const BASIC: [Step; 8] = [
     FORMAT,
     TIDY,
-    ("tests", || shell::run(shell::cargo(&["test", "-q", "--no-fail-fast"]))),
+    ("tests", test_product),
     ("test-tools", test_tools),
     ("build", e2e::build_basic),
     ("e2e", e2e::basic),
@@ -151,6 +151,12 @@ pub fn quick() -> Result<()> {
     QUICK.into_iter().try_for_each(|step| schedule::run_with(step, &[]))?;
     println!("the quick checks passed");
     Ok(())
+}
+
+fn test_product() -> Result<()> {
+    let mut cargo = shell::cargo(&["test", "-q", "--no-fail-fast"]);
+    cargo.env(e2e::BASIC_TIER, "1");
+    shell::run(cargo)
 }
 
 /// Runs the tests of the packages that `cargo test` omits.

@@ -22,14 +22,16 @@ const BENCH: &str = "bench_runs";
 /// The program that `cargo test` runs.
 const ESSENTIALS: &str = "essentials";
 
+/// With this variable, testkit fails a test that belongs in a module of `--all`.
+pub const BASIC_TIER: &str = "QUORATE_BASIC_TIER";
+
 /// Compiles the modules that need `--all`.
 const ALL: &str = "--features=e2e/all";
 
 /// The tests that need only Quorate's own programs, and that `cargo test` omits.
 pub fn basic() -> Result<()> {
     let mut command = basic_command()?;
-    // With this variable, testkit fails a test that belongs in a module of `--all`.
-    command.arg("--").env("QUORATE_BASIC_TIER", "1");
+    command.arg("--").env(BASIC_TIER, "1");
     run(command, concurrent_tests())
 }
 

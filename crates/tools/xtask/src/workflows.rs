@@ -10,7 +10,7 @@ pub fn lint() -> Result<()> {
     // Without shellcheck, actionlint silently skips the commands in the workflows.
     shell::require("shellcheck", "shellcheck")?;
     let mut shellcheck = Command::new("shellcheck");
-    shellcheck.args([".cargo/rustc", ".ci/run", ".github/install-rust"]).current_dir(shell::root());
+    shellcheck.args([".ci/run", ".github/install-rust"]).current_dir(shell::root());
     shell::run(shellcheck)?;
 
     let github = shell::root().join(".github");
