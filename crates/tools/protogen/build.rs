@@ -22,7 +22,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(DIRECTORY)? {
         let path = entry?.path();
-        if path.extension().is_some_and(|ext| ext == "../../core/proto/proto") {
+        if path.extension().is_some_and(|ext| ext == "proto") {
             files.push(path);
         }
     }
