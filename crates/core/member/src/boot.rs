@@ -252,6 +252,9 @@ pub fn install(disk: &dyn Disk, store: &mut Store, meta: &SnapshotMeta) -> Resul
     let saved = if has_marks { history::saved::read(disk) } else { history::saved::keep_origin(disk)? };
     store.install_with(&image, meta.index, meta.term, store_conf_state(&meta.conf_state), &sidecar)?;
     store.continue_lineage(saved.as_ref());
+
+    // An open file would keep its space.
+    drop(image);
     sweep_snapshots(disk, meta.index)
 }
 

@@ -269,7 +269,7 @@ fn bytes_of(entries: &[Entry]) -> u64 {
 mod tests {
     use super::*;
     use crate::ids::Term;
-    use disk::{DiskFile, SimDisk, SimFaults};
+    use disk::{SimDisk, SimFaults};
     use prost::Message;
     use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, PutRequest, RequestHeader};
     use store::{EntryKind, Settings};
