@@ -211,7 +211,8 @@ mod tests {
         std::fs::write(scratch.path().join("a"), b"0123456789").unwrap();
         std::fs::write(scratch.path().join("b"), b"").unwrap();
         let disk = Overlay::new(&OsDisk::new(&scratch).unwrap());
-        let (reader, writer) = (disk.file("a", OpenMode::Read).unwrap(), disk.file("a", OpenMode::ReadWrite).unwrap());
+        let reader = disk.file("a", OpenMode::Read).unwrap();
+        let writer = disk.file("a", OpenMode::ReadWrite).unwrap();
         let text = |file: &OverlayFile| {
             let mut buffer = [b'-'; 20];
             let count = file.read_at(1, &mut buffer).unwrap();

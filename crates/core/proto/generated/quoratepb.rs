@@ -847,7 +847,7 @@ pub struct PeerRequest {
     /// Absent in a request for an Observation.
     #[prost(message, optional, tag = "1")]
     pub activity: ::core::option::Option<ActivityRequest>,
-    /// The user who asks for the activity.
+    /// The user who requested the activity.
     #[prost(string, tag = "2")]
     pub user: ::prost::alloc::string::String,
 }

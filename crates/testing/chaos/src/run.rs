@@ -382,7 +382,8 @@ pub async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
         while client.range(proto::etcdserverpb::RangeRequest { key: "r".into(), ..Default::default() }).await.is_err() {
             setup.supervise()?;
             let message = || {
-                let (violations, last) = (setup.violations.join("\n"), Log::new(&setup.members[number].log).tail(10));
+                let violations = setup.violations.join("\n");
+                let last = Log::new(&setup.members[number].log).tail(10);
                 format!("m{} is not serving: {violations}\n{last}", number + 1)
             };
             anyhow::ensure!(setup.violations.is_empty(), message());

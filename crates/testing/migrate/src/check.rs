@@ -26,7 +26,8 @@ pub async fn check(cluster: &mut Cluster) -> Result<()> {
         // Learners refuse most requests.
         let Some(client) = cluster.client(index) else { continue };
         let node = &cluster.nodes[index];
-        let (title, port) = (format!("{} ({})", node.name(), node.member.log), node.member.client_port);
+        let title = format!("{} ({})", node.name(), node.member.log);
+        let port = node.member.client_port;
         // The hash of 3.5.1 depends on the deletions that a compaction has kept: docs/internals/exclusions.md.
         let has_hash = cluster.settings.release != Release::V3_5_1 || node.program == Some(Program::Quorate);
         let read = async |_: &Cluster| {

@@ -86,7 +86,7 @@ const BASIC: [Step; 8] = [
     ("lints", || clippy(&["--", "-D", "warnings"])),
 ];
 
-/// The tests of `e2e` mostly wait, so these steps run beside them. `sim` comes first, because `lints` holds cargo's lock,
+/// These steps use the processor time that `e2e` leaves. `sim` comes first, because `lints` holds cargo's lock,
 /// which `e2e` needs for a moment at its start.
 const BESIDE_E2E: [&str; 2] = ["sim", "lints"];
 

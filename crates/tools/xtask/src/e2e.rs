@@ -103,7 +103,7 @@ fn module(name: &str) -> Result<()> {
     run(command(Profile::Dev, &programs_except(&[TOOLS, SCALE, INSTALL])?, &[name])?, concurrent_tests())
 }
 
-/// These tests mostly wait for other processes.
+/// More than the cores, because many tests wait for a timeout.
 fn concurrent_tests() -> usize {
     2 * std::thread::available_parallelism().map_or(1, usize::from)
 }

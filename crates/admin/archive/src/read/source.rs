@@ -134,7 +134,8 @@ impl Source {
         Box::pin(async move {
             match &mut self.0 {
                 Kind::File(rows) => {
-                    let (rows, point) = (rows.clone(), point_in(rows, to)?);
+                    let point = point_in(rows, to)?;
+                    let rows = rows.clone();
                     let mut collector = Collector::new(range.clone(), point.revision, limit);
                     Ok((blocking(move || collector.add_snapshot(&rows).map(|()| collector.finish())).await?, point))
                 }

@@ -277,7 +277,8 @@ mod tests {
     #[test]
     fn a_file_is_synced_while_it_grows_unless_its_owner_syncs() {
         let (_scratch, disk, work, _guard) = fixture();
-        let (file, bytes) = (disk.file("b", OpenMode::Create).unwrap(), vec![7; UNSYNCED_BYTES_MAX as usize]);
+        let file = disk.file("b", OpenMode::Create).unwrap();
+        let bytes = vec![7; UNSYNCED_BYTES_MAX as usize];
         for _ in 0..2 {
             file.write_at(0, &[&bytes]).and_then(|()| file.sync()).unwrap();
         }
@@ -294,7 +295,8 @@ mod tests {
         let (scratch, disk, work, _guard) = fixture();
         // This device accepts writes, and no sync.
         symlink("/dev/null", scratch.path().join("null")).unwrap();
-        let (file, bytes) = (disk.open("null", OpenMode::ReadWrite).unwrap(), vec![7; UNSYNCED_BYTES_MAX as usize]);
+        let file = disk.open("null", OpenMode::ReadWrite).unwrap();
+        let bytes = vec![7; UNSYNCED_BYTES_MAX as usize];
         (0..2).for_each(|_| file.write_at(0, &[&bytes]).unwrap());
         step(&work);
         let [write, sync] = [file.write_at(0, &[b"x"]), file.sync()].map(|result| result.unwrap_err().to_string());

@@ -27,7 +27,8 @@ impl RepairedCopy {
         if !repair::is_needed_after(fault) {
             return Ok(None);
         }
-        let (disk, options) = (Overlay::new(disk), Options { store: settings, ..Options::default() });
+        let disk = Overlay::new(disk);
+        let options = Options { store: settings, ..Options::default() };
         let Outcome::Repaired(report) = repair::repair(&disk, &options)? else { return Ok(None) };
         let (_, recovered) = Log::open(&disk, dirs::LOG, 0)?;
         Ok(Some(RepairedCopy {

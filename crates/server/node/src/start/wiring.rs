@@ -308,7 +308,8 @@ impl Wiring {
     /// Opens the inbox and starts the core thread and the log's reader.
     pub fn start_core(&self, core: Core, queues: &Queues, peers: Peers) -> io::Result<()> {
         let (log_reader, fetches) = mpsc::channel();
-        let (reader, inbox) = (LogReader::new(&self.disk, member::boot::dirs::LOG), self.inbox.clone());
+        let reader = LogReader::new(&self.disk, member::boot::dirs::LOG);
+        let inbox = self.inbox.clone();
         let downstream = core_loop::Downstream {
             log_reader,
             fatal: self.fatal.clone(),

@@ -154,7 +154,8 @@ fn a_repair_never_contradicts_the_roster_of_the_store() {
 fn a_member_that_catches_up_with_another_limit_gets_the_same_voters_or_stops() {
     let texts = ["voter 7 own", "learner 1 a", "learner 2 b", "publish 2", "promote 2"];
     let create = |disk: &SimDisk, learners_max| Store::create(disk, dirs::STORE, limit(learners_max)).unwrap();
-    let (disk, expected) = (disk(), apply(&mut create(&disk(), 2), &texts).unwrap());
+    let expected = apply(&mut create(&disk(), 2), &texts).unwrap();
+    let disk = disk();
     apply(&mut create(&disk, 1), &texts[..4]).unwrap();
     assert_eq!(apply(&mut Store::open(&disk, dirs::STORE, limit(1)).unwrap(), &texts[4..]).unwrap(), expected);
 
