@@ -7,7 +7,8 @@
 use crate::process::{CUT, Process};
 use crate::wait::{POLL, TIMEOUT};
 use std::fmt;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
@@ -164,19 +165,26 @@ impl fmt::Display for Log {
 pub(crate) struct Search<'a> {
     log: &'a Log,
     what: &'a str,
-    /// The end of the last line that was read.
+    /// The file so far.
+    bytes: Vec<u8>,
+    /// The end of the last line that was examined.
     offset: usize,
     deadline: Instant,
 }
 
 impl<'a> Search<'a> {
     pub(crate) fn new(log: &'a Log, what: &'a str) -> Search<'a> {
-        Search { log, what, offset: 0, deadline: Instant::now() + log.timeout }
+        Search { log, what, bytes: Vec::new(), offset: 0, deadline: Instant::now() + log.timeout }
     }
 
     /// Examines the new lines. Returns the file up to the end of an accepted one, or panics after the deadline.
     pub(crate) fn advance(&mut self, accept: &mut dyn FnMut(&str) -> bool) -> Option<String> {
-        let bytes = self.log.read();
+        if let Ok(mut file) = File::open(&self.log.path) {
+            file.seek(SeekFrom::Start(self.bytes.len() as u64)).expect("a log is a regular file");
+            file.read_to_end(&mut self.bytes).expect("the log can be read");
+        }
+
+        let bytes = &self.bytes;
         for line in bytes[self.offset..].split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n")) {
             let is_skipped = self.offset < self.log.start;
             self.offset += line.len();
