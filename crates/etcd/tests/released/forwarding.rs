@@ -2,6 +2,7 @@
 
 use client::etcdserverpb::{LeaseGrantRequest, MemberListRequest, RangeRequest, WatchCreateRequest};
 use client::quoratepb::{ReportBackupRequest, SurveyRequest};
+use client::relay::Call;
 use client::{Client, Code, Config, Connector, Credentials, Error, Op, Result};
 use testkit::{Cluster, TIMEOUT, in_time};
 
@@ -17,6 +18,7 @@ async fn the_first_client_forwards_its_calls() -> Result<()> {
     in_time("keys and watches", keys_and_watches(&client)).await?;
     in_time("leases and locks", leases_and_locks(&client)).await?;
     in_time("maintenance", maintenance(&client)).await?;
+    in_time("relayed calls", relayed_calls(&client)).await?;
 
     client.user_add("root", "secret").await?;
     client.user_grant_role("root", "root").await?;
@@ -62,6 +64,18 @@ async fn leases_and_locks(client: &Client) -> Result<()> {
     assert_eq!(client.election("election").observe().next().await?.value, "first");
     leadership.resign().await?;
     session.close().await
+}
+
+async fn relayed_calls(client: &Client) -> Result<()> {
+    let call = |path| Call { path, metadata: Vec::new(), deadline: None, is_repeatable: false };
+
+    // The key and the value are the fields 1 and 2.
+    client.relay(&call("/etcdserverpb.KV/Put"), "\x0a\x01r\x12\x01v".into()).await?;
+    assert_eq!(client.kv().get("r").await?.expect("the key").value, "v");
+
+    let (_, mut responses) = client.relay_stream(&call("/etcdserverpb.Maintenance/Snapshot"), "".into(), false).await?;
+    assert!(responses.next().await?.is_some());
+    Ok(())
 }
 
 async fn maintenance(client: &Client) -> Result<()> {

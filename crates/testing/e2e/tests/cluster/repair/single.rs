@@ -37,6 +37,7 @@ async fn six_cases(title: &str, is_killed: bool) {
         for kind in [Harm::Zeroed, Harm::Cut, Harm::Empty] {
             damage::copy(&intact, &member.data);
             harm(member, log, kind);
+            member.clear_log();
             // After a kill, nothing proves that the store has all that the lost end of the log had.
             if is_killed && matches!(log, Log::WriteAhead) && kind != Harm::Zeroed {
                 expect_refusal(member, &["start it once with --force-new-cluster", "are lost"]).await;
