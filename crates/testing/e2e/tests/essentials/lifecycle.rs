@@ -7,8 +7,12 @@ use std::time::Duration;
 use testkit::certificates::{Certificates, client_tls};
 use testkit::load::{self, Acknowledged, Load};
 use testkit::{Cluster, Member, Ports, command};
+use tokio::sync::Mutex;
 
 const PREFIX: &str = "load";
+
+/// One cluster runs at a time. On a busy machine, the TLS handshakes of 15 unoptimised members take seconds each.
+static TURN: Mutex<()> = Mutex::const_new(());
 
 #[tokio::test]
 async fn three_members_keep_every_write() {
@@ -26,10 +30,12 @@ async fn seven_members_keep_every_write() {
 }
 
 async fn keep_every_write(size: usize) {
+    let _turn = TURN.lock().await;
+
     let mut cluster = plan(size);
     cluster.start_all();
-    let load = start_load(&cluster);
     let leader = cluster.leader().await;
+    let load = start_load(&cluster);
     load.wait_for_writes(20).await;
 
     // The cluster loses as many members as it can, beginning with its leader.
