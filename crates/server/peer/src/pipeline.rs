@@ -58,7 +58,7 @@ async fn work(transport: Weak<Transport>, remote: Arc<Remote>, inbox: Arc<Mutex<
         match post(&transport, &remote, &mut connection, &message).await {
             Ok(()) => remote.activate(),
             Err(error) => {
-                remote.deactivate("post", &error);
+                remote.fail_post(&error);
                 count(&remote.counters.sent_failures, 1);
                 if matches!(error, PostError::Removed) {
                     transport.local.removed(remote.id);
@@ -129,5 +129,24 @@ pub(super) fn check(status: StatusCode, body: &[u8]) -> Result<(), PostError> {
         // etcd 3.6 also responds with 403 if it is not the intended recipient. This member must not exit then.
         StatusCode::FORBIDDEN if body.windows(REMOVED.len()).any(|window| window == REMOVED) => Err(PostError::Removed),
         _ => Err(PostError::Status { status, body: refusals::explain(String::from_utf8_lossy(body).trim()) }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::frame::StreamKind;
+    use member::ids::MemberId;
+
+    #[test]
+    fn a_post_that_fails_after_the_stream_has_opened_leaves_the_peer_active() {
+        for has_stream in [false, true] {
+            let (remote, _pipeline) = Remote::new(MemberId(2), Vec::new());
+            let _stream = has_stream.then(|| remote.attach(StreamKind::Message, true));
+            remote.activate();
+
+            remote.fail_post(&PostError::Timeout);
+            assert_eq!(remote.active_since().is_some(), has_stream);
+        }
     }
 }

@@ -369,6 +369,14 @@ impl Remote {
         }
     }
 
+    /// Marks the peer as unreachable after a failed POST of a message, unless it has dialled its stream meanwhile. No
+    /// later POST would then mark it as reachable again.
+    pub fn fail_post(&self, error: &dyn LinkError) {
+        if !self.has_stream(StreamKind::Message) {
+            self.deactivate("post", error);
+        }
+    }
+
     /// Logs that the peer has refused this member. Rate-limited, because the request is retried ten times a second.
     /// Returns whether a line was written.
     pub fn log_refusal(&self, reason: &str) -> bool {
