@@ -409,3 +409,23 @@ mod timed {
         playground.wait_for("err", "none is healthy; see their logs. Members cannot rejoin").await;
     }
 }
+
+#[tokio::test]
+async fn its_etcdctl_reaches_it_or_says_where_a_variable_leads() {
+    let (directory, ports) = (Scratch::new("playground-variable"), Ports::reserve());
+    let playground = Playground::start(&directory, &ports, &["--members", "1"]);
+    let other = testkit::Cluster::start("playground-other", 1, &[]).await;
+    playground.wait_for_banner().await;
+
+    for (endpoint, warns) in [(other.members[0].endpoint(), true), (format!("localhost:{}", ports.port(0)), false)] {
+        let mut etcdctl = testkit::command::new(directory.join("data/etcdctl"));
+        let output = testkit::command::run(etcdctl.args(["del", "name"]).env("ETCDCTL_ENDPOINTS", &endpoint), b"");
+        assert_eq!(format!("{output:?}").contains(&format!("goes to {endpoint}")), warns, "{output:?}");
+    }
+
+    let init =
+        format!("{} cluster init --output cluster m1=127.0.0.1:{}", testkit::ours("etcdutl").display(), ports.port(4));
+    let line = format!("{init} >&2; . cluster/admin/env; data/etcdctl --command-timeout=30s put name joe");
+    let mut shell = testkit::command::new("bash");
+    assert_eq!(testkit::command::succeed(shell.args(["-ec", &line]).current_dir(&*directory), b""), "OK\n");
+}
