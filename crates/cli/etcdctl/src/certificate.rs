@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Once;
 
+use cmdline::fail::Failure;
 use cmdline::log;
 use jiff::Timestamp;
 use quorate_client::Trouble;
@@ -41,17 +42,24 @@ fn renewal(file: &Path) -> String {
     }
 }
 
-/// Warns if one of the `endpoints`, to which the certificate was presented, has refused it as revoked.
-pub fn explain_revocation(file: &str, endpoints: &[String], troubles: &[Trouble]) {
-    let is_refusal = |it: &Trouble| endpoints.contains(&it.endpoint) && it.reason.contains("tls: revoked certificate");
-    if troubles.iter().any(is_refusal) {
-        let remedy = match folder::of(Path::new(file)) {
-            Some(path) if !folder::is_admin(&path) => {
-                "Removing a client or deleting its user does that. The operator can give access again with `etcdutl \
-                 cluster add-client`"
-            }
-            _ => "Ask the operator of the cluster for another one",
-        };
-        log::line("warn", &format!("the certificate {file} is revoked. {remedy}"), &[]);
+/// Adds the cause to the last line if one of the `endpoints`, to which the certificate was presented, has refused it.
+pub fn explain_refusal(failure: &mut Failure, file: &str, endpoints: &[String], troubles: &[Trouble]) {
+    let has = |alert: &str| troubles.iter().any(|it| endpoints.contains(&it.endpoint) && it.reason.contains(alert));
+    let is_revoked = has("tls: revoked certificate");
+    let problem = match folder::of(Path::new(file)) {
+        Some(path) if is_revoked && !folder::is_admin(&path) => {
+            "is revoked. Removing or replacing a client, or deleting its user, does that. Ask the operator for a new \
+             folder from `etcdutl cluster add-client`"
+        }
+        _ if is_revoked => "is revoked. Ask the operator of the cluster for another one",
+        // With other certificates, scripts may rely on etcd's last line.
+        Some(_) if has("tls: expired certificate") => "has expired, or is not valid yet",
+        _ => return,
+    };
+
+    let cause = format!("the certificate {file} {problem}");
+    match &mut failure.text {
+        Some(text) => *text = format!("{text}: {cause}"),
+        None => log::line("warn", &cause, &[]),
     }
 }

@@ -4,7 +4,7 @@
 //! Arguments are checked before any request, in the same order as in etcd's etcdctl.
 
 pub mod alarm;
-mod archive;
+pub mod archive;
 pub mod auth;
 pub mod check;
 pub mod compaction;
@@ -125,9 +125,9 @@ pub async fn run_and_explain(path: &[&'static CommandSpec], matches: &ArgMatches
     {
         no_leader::explain(session, &mut failure.troubles).await;
     }
-    if let (Err(failure), Some(session)) = (&result, Session::opened()) {
+    if let (Err(failure), Some(session)) = (&mut result, Session::opened()) {
         let troubles = [failure.troubles.clone(), session.client.troubles()].concat();
-        crate::certificate::explain_revocation(&session.certificate, session.client.endpoints(), &troubles);
+        crate::certificate::explain_refusal(failure, &session.certificate, session.client.endpoints(), &troubles);
     }
     if let Err(failure) = &mut result
         && matches!(path[0].name(), "member" | "migration")

@@ -59,7 +59,7 @@ async fn a_refused_revision_leads_to_the_history() {
 #[tokio::test]
 async fn a_revert_warns_about_v2_nodes_that_would_not_be_listed() {
     let mut shell = Shell::start(&[testkit::v2::ENABLE]).await;
-    let (v2, revert) = ("ETCDCTL_API=2 etcdctl", "etcdctl revert /quorate/v2/keys");
+    let (v2, revert) = ("ETCDCTL_API=2 etcdctl --timeout=30s --total-timeout=30s", "etcdctl revert /quorate/v2/keys");
     shell.run("etcdctl role grant-permission own readwrite /quorate/v2/keys/d/e/ --prefix").await.expect(0, &[]);
     for (user, message) in [("root:r", "/d/e does not exist"), ("friend:f", "/d/e cannot be read")] {
         shell.run(&format!("{v2} set /d/e/a 1; {v2} rm --recursive /d")).await.expect(0, &[]);

@@ -55,6 +55,7 @@ async fn a_revoked_certificate_is_named_with_its_remedy() {
         let refusal = async || setup.try_as("app", line).await.err().filter(|it| it.contains("cert.pem is revoked"));
         let output = until("the certificate is refused", refusal).await;
         assert!(output.contains("add-client") && !output.contains("--trusted-ca-file"), "{output}");
+        assert!(output.lines().last().is_some_and(|last| last.contains("is revoked")), "{output}");
     }
 }
 
@@ -79,7 +80,7 @@ async fn a_plain_url_of_a_member_gets_no_password() {
                 setup.refused(&line, "it has no TLS").await;
             }
         }
-        setup.admin("ETCDCTL_API=2 etcdctl -u op:secret set a b").await;
+        setup.admin("ETCDCTL_API=2 etcdctl --timeout=30s --total-timeout=30s -u op:secret set a b").await;
         assert_eq!(plain.accept().expect_err("nothing has connected").kind(), ErrorKind::WouldBlock);
     }
 }

@@ -83,7 +83,7 @@ async fn a_migration_is_checked_and_finished() {
         secured::start(Cluster::plan_of("secured-migration", vec![etcd_3_5("etcd")], &[testkit::v2::ENABLE])).await;
     let saved = page.run(&page.commands("Back up with TLS and users")[0]).await;
     assert!(!saved.contains("stale"), "{saved}");
-    page.run(&format!("ETCDCTL_API=2 etcdctl --endpoints https://10.0.0.1:2379 {V2_TLS} set key value")).await;
+    page.run(&format!("ETCDCTL_API=2 etcdctl --timeout=30s --total-timeout=30s --endpoints https://10.0.0.1:2379 {V2_TLS} set key value")).await;
     let refusal = page.try_run("etcdutl import --dry-run --data-dir m1").await.expect_err("there is a v2 key");
     page.run(advised(&refusal, "copy-v2")).await;
     cluster.members[0].flags(&["--discard-v2-keys"]);
