@@ -4,12 +4,14 @@
 //! choice, because each start of an archiver costs a snapshot. The rule needs no agreement: two archivers at once do no
 //! harm. One that fails is not stopped, because it holds the changes that wait for their upload.
 
+mod arguments;
 pub(crate) mod bootstrap;
 mod device;
 mod launcher;
 pub(crate) mod restore;
 
-use self::launcher::{Launcher, Process, is_given};
+use self::arguments::is_given;
+use self::launcher::{Launcher, Process};
 use archive::write::Health;
 use backoff::Backoff;
 use cmdline::archive_flags::PARENT_PID_VARIABLE;
@@ -39,7 +41,9 @@ const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::f
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn encrypts(config: &Config) -> bool {
-    is_given(config, "recipient") || is_given(config, "recipients-file")
+    is_given(config, "recipient")
+        || is_given(config, "recipients-file")
+        || !arguments::kept_recipients(config).is_empty()
 }
 
 /// Begins when the member is `ready`. Returns `None` without the flag.

@@ -38,6 +38,11 @@ pub struct Span<'a> {
 }
 
 impl Span<'_> {
+    /// That of its manifest.
+    pub fn name(&self) -> Name {
+        self.timeline.name(Label::Manifest(self.snapshot()), self.manifest.suffix)
+    }
+
     pub fn snapshot(&self) -> Manifest {
         self.manifest.label
     }

@@ -4,9 +4,11 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use aws_lc_rs::hmac;
 use bytes::Bytes;
 
 use crate::Error;
+use crate::messages::KvHash;
 use crate::name::{Label, Name, TimelineId};
 
 /// The fastest regular level. Higher ones gain little on keys and values.
@@ -18,7 +20,11 @@ const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
 
 /// The public keys for which objects are encrypted. Without any, they are not.
 #[derive(Clone, Default)]
-pub struct Recipients(Vec<Arc<dyn age::Recipient + Send + Sync>>);
+pub struct Recipients {
+    keys: Vec<Arc<dyn age::Recipient + Send + Sync>>,
+    /// The same as one text.
+    text: String,
+}
 
 impl Recipients {
     /// Parses keys of the form `age1…`, and those in a file with one on each line.
@@ -32,11 +38,13 @@ impl Recipients {
                 (_, Ok(key)) => return Ok(Arc::new(key)),
                 _ if key.to_uppercase().starts_with(SECRET_PREFIX) => "is a secret key",
                 _ if Path::new(key).is_file() => "is a file, which needs --recipients-file",
+                _ if key.starts_with("age1") => "is not a public key of age, or is incomplete",
                 _ => "is not a public key of age, which begins with age1",
             };
             Err(Error::Argument(format!("recipient {} {problem}: `age-keygen -y FILE` prints the public key", at + 1)))
         };
-        let recipients = Recipients(keys.iter().enumerate().map(parse).collect::<Result<_, _>>()?);
+        let recipients =
+            Recipients { keys: keys.iter().enumerate().map(parse).collect::<Result<_, _>>()?, text: keys.concat() };
         if !keys.is_empty() {
             recipients.encryptor().map_err(|error| Error::Argument(format!("cannot encrypt: {error}")))?;
         }
@@ -45,23 +53,32 @@ impl Recipients {
 
     /// Whether objects stay unencrypted.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
+    }
+
+    /// Stands for a hash in a record, which is not encrypted. With the hash itself, a reader of the location could test
+    /// guesses of the data. This needs the recipients too, and no object reveals them.
+    pub(crate) fn digest(&self, timeline: &TimelineId, hash: KvHash) -> u64 {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, self.text.as_bytes());
+        let message = format!("{} {} {} {}", timeline.name, hash.revision, hash.compacted, hash.hash);
+        let tag = hmac::sign(&key, message.as_bytes());
+        u64::from_le_bytes(*tag.as_ref().first_chunk().expect("a tag has 32 bytes"))
     }
 
     fn encryptor(&self) -> Result<age::Encryptor, age::EncryptError> {
-        age::Encryptor::with_recipients(self.0.iter().map(|key| &**key as &dyn age::Recipient))
+        age::Encryptor::with_recipients(self.keys.iter().map(|key| &**key as &dyn age::Recipient))
     }
 
     pub(crate) fn seal(&self, timeline: &TimelineId, label: Label, content: &[u8]) -> (Name, Bytes) {
         let mut object = zstd::bulk::compress(content, LEVEL).expect("compression in memory does not fail");
-        if !self.0.is_empty() {
+        if !self.keys.is_empty() {
             let encryptor = self.encryptor().expect("the recipients were checked");
             let encrypted = encryptor.wrap_output(Vec::with_capacity(object.len() + object.len() / 1024 + 4096));
             let encrypted = encrypted.and_then(|mut writer| writer.write_all(&object).and_then(|()| writer.finish()));
             object = encrypted.expect("encryption in memory does not fail");
         }
         object.shrink_to_fit();
-        (Name::of(timeline, label, !self.0.is_empty(), &object), object.into())
+        (Name::of(timeline, label, !self.keys.is_empty(), &object), object.into())
     }
 }
 

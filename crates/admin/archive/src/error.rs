@@ -115,6 +115,11 @@ fn cause(error: &object_store::Error) -> String {
     words.join(" ").chars().take(ERROR_CHARACTERS_MAX).collect()
 }
 
+/// The status with which a bucket has answered. `object_store` passes it on only as text.
+pub(crate) fn status(error: &object_store::Error) -> Option<u16> {
+    error.to_string().split_once("status code: ")?.1.get(..3)?.parse().ok()
+}
+
 fn sources(error: &object_store::Error) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
     std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source())
 }

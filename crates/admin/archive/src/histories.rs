@@ -6,14 +6,18 @@ use prost::Message;
 use store::Lineage;
 
 use crate::catalog::{Catalog, Timeline};
-use crate::name::Label;
-use crate::record::{Other, Record};
+use crate::name::{Label, TimelineId};
+use crate::record::{Link, Other, Record};
 use crate::{Error, Identities, Location, Parent, Retain};
 
 impl Record {
-    /// What it says about a timeline with the same cluster id, unless that has grown since.
+    /// What it says about another timeline, unless that has grown since.
     pub fn about(&self, timeline: &Timeline) -> Option<Other> {
         self.others.get(&timeline.id.name).copied().filter(|other| other.active >= timeline.active().0)
+    }
+
+    pub fn link(&self, timeline: &Timeline) -> Link {
+        self.about(timeline).map_or(Link::Separate, Other::link)
     }
 }
 
@@ -22,14 +26,31 @@ impl Timeline {
         self.record.as_ref().map_or(Retain::Unknown, Record::retain)
     }
 
+    /// Whether it has a record that was not read.
+    pub fn is_unread(&self) -> bool {
+        self.record.is_none() && !self.records.is_empty()
+    }
+
     pub fn lineage(&self) -> Option<Lineage> {
         self.record.as_ref()?.lineage.parse().ok()
     }
 
-    /// Whether `other` is this timeline, or one that it continues.
+    pub fn link(&self, earlier: &Timeline) -> Link {
+        match &self.record {
+            _ if self.id == earlier.id => Link::Owned,
+            Some(record) if self.id.cluster == earlier.id.cluster => record.link(earlier),
+            _ => Link::Separate,
+        }
+    }
+
+    /// Whether `other` is this timeline, or an earlier one of its history.
+    pub fn continues(&self, other: &Timeline) -> bool {
+        self.link(other) >= Link::Succeeded
+    }
+
+    /// The same, if `other` also has this timeline's retention.
     pub fn includes(&self, other: &Timeline) -> bool {
-        let record = self.record.as_ref().filter(|_| self.id.cluster == other.id.cluster);
-        self.id == other.id || record.and_then(|record| record.about(other)).is_some_and(|it| it.is_continued)
+        self.link(other) >= Link::Included
     }
 
     /// Whether a cluster with this lineage provably has all writes of this timeline.
@@ -49,7 +70,7 @@ impl Timeline {
 }
 
 impl Catalog {
-    /// Reads the newest record of each timeline that no other one continues. Returns why some cannot be read. Their
+    /// Reads the newest record of each timeline that no other one includes. Returns why some cannot be read. Their
     /// retention is then unknown.
     pub async fn read_records(&mut self, location: &Location) -> Result<Vec<String>, Error> {
         let (mut read, mut problems) = (Vec::<&Timeline>::new(), Vec::new());
@@ -62,7 +83,10 @@ impl Catalog {
                 Some(match location.get(&name).await.and_then(|it| Identities::default().open(&name, &it)) {
                     Ok(content) => Record::decode(content).unwrap_or_default(),
                     Err(error @ (Error::Object { .. } | Error::Key(_))) => {
-                        problems.push(error.to_string());
+                        // Retention may have removed it since the listing.
+                        if !location.lacks(&name).await {
+                            problems.push(error.to_string());
+                        }
                         Record::default()
                     }
                     Err(error) => return Err(error),
@@ -72,13 +96,25 @@ impl Catalog {
         Ok(problems)
     }
 
-    /// The timelines that no other one continues. Each stands for a history.
+    /// The timelines that no other one includes. Each has a retention of its own.
     pub fn heads(&self) -> Vec<&Timeline> {
         let recorded: Vec<&Timeline> = self.timelines.values().filter(|it| it.record.is_some()).collect();
         self.timelines
             .values()
             .filter(|it| !recorded.iter().any(|other| other.id != it.id && other.includes(it)))
             .collect()
+    }
+
+    /// The other heads with the cluster id of a timeline.
+    pub fn heads_beside(&self, id: &TimelineId) -> Vec<&Timeline> {
+        self.heads().into_iter().filter(|head| head.id != *id && head.id.cluster == id.cluster).collect()
+    }
+
+    /// The heads that no other one continues. Each ends a history.
+    pub fn tips(&self) -> Vec<&Timeline> {
+        let heads = self.heads();
+        let is_continued = |head: &Timeline| heads.iter().any(|other| other.id != head.id && other.continues(head));
+        heads.iter().copied().filter(|head| !is_continued(head)).collect()
     }
 
     /// The lineage of a timeline, or else that of one which continues it.
@@ -91,7 +127,7 @@ impl Catalog {
     /// Whether two timelines provably have different histories.
     pub fn are_apart(&self, one: &Timeline, other: &Timeline) -> bool {
         let lineages =
-            self.lineage_of(one).zip(self.lineage_of(other)).filter(|_| !one.includes(other) && !other.includes(one));
+            self.lineage_of(one).zip(self.lineage_of(other)).filter(|_| !one.continues(other) && !other.continues(one));
         one.id.cluster != other.id.cluster || lineages.is_some_and(|(one, other)| one.is_apart_from(&other))
     }
 

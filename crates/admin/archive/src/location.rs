@@ -2,6 +2,7 @@
 
 mod bucket;
 mod checksum;
+mod deletion;
 mod dial;
 mod http;
 mod listing;
@@ -15,15 +16,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt};
 
 pub use self::bucket::Credentials;
 use self::bucket::{Bucket, Service};
+pub(crate) use self::deletion::Undeleted;
 pub(crate) use self::listing::{Entry, Indexes};
 pub use self::mounts::check_mounted;
+use crate::error::status;
 use crate::name::{Name, RESTORED, ROOT, TimelineId};
 use crate::scratch::blocking;
 use crate::{Error, Report};
@@ -78,8 +80,7 @@ impl Location {
 
     /// Records that a restored cluster has begun, which may be long before its first snapshot is stored here.
     pub async fn mark_restored(&self) -> Result<(), Error> {
-        let written = self.objects.put(&Key::from(RESTORED), "A restored cluster uses this location.\n".into()).await;
-        written.map(drop).map_err(|error| self.failed("write to", error))
+        self.write(&Key::from(RESTORED), "A restored cluster uses this location.\n".into()).await
     }
 
     pub(crate) fn is_directory(&self) -> bool {
@@ -91,13 +92,32 @@ impl Location {
         if let Some(root) = self.directory.as_ref().map(|directory| directory.join(ROOT)) {
             blocking(move || create_private(&root)).await?;
         }
-        self.objects.put(&key(name), object.into()).await.map(drop).map_err(|error| self.failed("write to", error))
+        self.write(&key(name), object).await
+    }
+
+    /// A bucket may refuse to overwrite an object. If the response to an upload was lost, it then refuses each repetition.
+    async fn write(&self, key: &Key, object: Bytes) -> Result<(), Error> {
+        let Err(error) = self.objects.put(key, object.clone().into()).await else { return Ok(()) };
+
+        let is_refused = matches!(status(&error), Some(400..500));
+        if is_refused && self.read(key).await.is_ok_and(|stored| stored == object) {
+            return Ok(());
+        }
+        Err(self.failed("write to", error))
+    }
+
+    async fn read(&self, key: &Key) -> object_store::Result<Bytes> {
+        self.objects.get(key).await?.bytes().await
     }
 
     pub(crate) async fn get(&self, name: &Name) -> Result<Bytes, Error> {
-        let object = async { self.objects.get(&key(name)).await?.bytes().await };
-        object.await.map_err(|error| match error {
+        self.read(&key(name)).await.map_err(|error| match error {
             object_store::Error::NotFound { .. } => Error::Object { path: name.to_string(), what: "is missing".into() },
+            // A lifecycle rule may have moved it to cold storage, or another key may have encrypted it.
+            error if status(&error) == Some(403) => Error::Object {
+                path: name.to_string(),
+                what: format!("is refused ({})", self.failed("read from", error)),
+            },
             error => self.failed("read from", error),
         })
     }
@@ -105,19 +125,6 @@ impl Location {
     /// Whether the store says that there is no such object.
     pub(crate) async fn lacks(&self, name: &Name) -> bool {
         matches!(self.objects.head(&key(name)).await, Err(object_store::Error::NotFound { .. }))
-    }
-
-    /// Deletes objects. Another archiver may have done so already.
-    pub(crate) async fn delete(&self, names: &[Name]) -> Result<(), Error> {
-        let keys: Vec<_> = names.iter().map(|name| Ok(key(name))).collect();
-        let mut results = self.objects.delete_stream(stream::iter(keys).boxed());
-        while let Some(result) = results.next().await {
-            match result {
-                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(self.failed("delete from", error)),
-            }
-        }
-        Ok(())
     }
 
     /// Removes the directory of a deleted timeline, with the uploads that a kill has interrupted. Listings omit those.

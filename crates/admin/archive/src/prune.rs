@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::catalog::{Catalog, Timeline};
-use crate::location::Indexes;
-use crate::name::ROOT;
+use crate::location::{Indexes, Undeleted};
+use crate::name::{BLOCK, Label, Name, ROOT};
 use crate::retention::{Expired, Expiry, retention};
 use crate::{Error, Location, Retain, Time};
 
 /// The most objects of one request, as in S3.
 const BATCH: usize = 1000;
+/// After this many, the trouble is that of the store.
+const FAILED_BATCHES_MAX: usize = 16;
 /// An older archiver leaves no record. Its timeline may still grow unless it has been silent for this long.
 const UNRECORDED_SILENCE: Duration = Duration::from_secs(10 * 60);
 
@@ -95,7 +97,7 @@ impl Plan {
             let is_last = members(head).iter().any(|it| (newest..=now).contains(&it.active()));
             chosen.contains(&head.id) && is_expired && !is_last && !highest.iter().flatten().any(|it| head.includes(it))
         };
-        let (mut expiry, mut heads) = (Expiry::new(&catalog, &age), all.clone());
+        let (mut expiry, mut heads) = (Expiry::new(&catalog, None, &age), all.clone());
         let kept: Vec<&Timeline> = heads.iter().copied().filter(|head| !is_abandoned(head)).collect();
         heads.retain(|head| chosen.contains(&head.id));
         for timeline in catalog.timelines.values() {
@@ -144,21 +146,41 @@ impl Plan {
     }
 }
 
-/// Deletes the expired objects of a catalog, and returns their number.
+/// Deletes the expired objects of a catalog, and returns their number. It goes on after an error, and returns the first.
 pub(crate) async fn delete(location: &Location, catalog: &Catalog, expiry: &Expiry) -> Result<u64, Error> {
-    let mut deleted = 0;
+    let (mut deleted, mut errors) = (0, Vec::new());
     for timeline in catalog.timelines.values() {
         let mut names = timeline.objects().map(|(name, _)| name).filter(|name| expiry.covers(name)).peekable();
+        let mut remaining = Vec::<Name>::new();
+
         // A store deletes the objects of a request in any order, so each has only one kind.
-        while let Some(kind) = names.peek().map(|name| std::mem::discriminant(&name.label)) {
+        while let Some(kind) = names.peek().map(|name| std::mem::discriminant(&name.label))
+            && errors.len() < FAILED_BATCHES_MAX
+        {
             let same = std::iter::from_fn(|| names.next_if(|name| std::mem::discriminant(&name.label) == kind));
-            let batch: Vec<_> = same.take(BATCH).collect();
-            location.delete(&batch).await?;
+            let is_needed = |name: &Name| remaining.iter().any(|it| needs(it.label, name.label));
+            let batch: Vec<_> = same.filter(|name| !is_needed(name)).take(BATCH).collect();
+
             deleted += batch.len() as u64;
+            if let Err(Undeleted { names, error }) = location.delete(&batch).await {
+                remaining.extend(names);
+                errors.push(error);
+            }
         }
+
         if expiry.0.get(&timeline.id) == Some(&Expired::All) {
             location.remove_directory(&timeline.id).await;
         }
     }
-    Ok(deleted)
+    errors.into_iter().next().map_or(Ok(deleted), Err)
+}
+
+/// Whether an object that could not be deleted would look damaged, or lose its retention, without another one.
+fn needs(remaining: Label, other: Label) -> bool {
+    match (remaining, other) {
+        (Label::Manifest(manifest), Label::Part(part)) => part.time == manifest.time,
+        (Label::Manifest(manifest), Label::Chunk(chunk)) => chunk.sequence >= manifest.sequence,
+        (Label::Index(block), _) => other.sequence().is_none_or(|sequence| sequence / BLOCK >= block),
+        _ => matches!(other, Label::Record(_)),
+    }
 }

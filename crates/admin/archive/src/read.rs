@@ -13,6 +13,7 @@ mod listing;
 mod merge;
 mod read_ahead;
 mod restore;
+mod roles;
 mod rows;
 mod select;
 mod source;

@@ -60,7 +60,7 @@ pub struct Record {
     /// See [`Parent`].
     #[prost(string, tag = "5")]
     pub restore_token: String,
-    /// The other timelines with this cluster id, by their names.
+    /// The other timelines of this cluster id and of its series of restores, by their names.
     #[prost(btree_map = "string, message", tag = "6")]
     pub others: BTreeMap<String, Other>,
     /// A hash of the archiver's host name and endpoints.
@@ -72,6 +72,14 @@ pub struct Record {
     /// A hash that is new with each start of its machine, and in each container.
     #[prost(fixed64, tag = "9")]
     pub boot: u64,
+    /// Archivers with different periods have run side by side in this place and boot. None of them can recognise its own
+    /// timelines after a restart.
+    #[prost(bool, tag = "10")]
+    pub has_neighbours: bool,
+    /// The [digest](crate::Recipients::digest) of the last hash of all keys, or 0. Only an encrypted timeline without a
+    /// lineage has one.
+    #[prost(fixed64, tag = "11")]
+    pub digest: u64,
 }
 
 /// What an archiver has found out about another timeline.
@@ -83,18 +91,55 @@ pub struct Other {
     /// Added to one of its times, this gives the latest time that this timeline's clock can have had then.
     #[prost(sint64, tag = "2")]
     pub shift: i64,
-    /// The cluster has all of its writes, and it has this timeline's retention from now on.
+    /// Whether the link is at least [`Link::Included`].
     #[prost(bool, tag = "3")]
-    pub is_continued: bool,
-    /// Two archivers have run side by side, and this timeline's is the one that wrote it.
-    #[prost(bool, tag = "4")]
-    pub is_own: bool,
-    /// It was continued from another place or boot, so a shorter retention returns it to its own.
+    pub is_included: bool,
+    /// Whether it is exactly that.
     #[prost(bool, tag = "5")]
     pub is_adopted: bool,
+    /// Whether it is [`Link::Succeeded`].
+    #[prost(bool, tag = "6")]
+    pub is_succeeded: bool,
+}
+
+/// How a timeline is related to an earlier one. Each link implies those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Link {
+    /// They may be two histories.
+    Separate,
+    /// The cluster of the later one has all writes of the earlier one.
+    Succeeded,
+    /// The earlier one has the period of the later one.
+    Included,
+    /// One archiver has written both, so it may shorten that period.
+    Owned,
+}
+
+impl Other {
+    pub fn link(self) -> Link {
+        match self {
+            Other { is_included: true, is_adopted: false, .. } => Link::Owned,
+            Other { is_included: true, .. } => Link::Included,
+            Other { is_succeeded: true, .. } => Link::Succeeded,
+            _ => Link::Separate,
+        }
+    }
+
+    /// Sets the link, unless it has a stronger one.
+    pub fn raise(&mut self, link: Link) {
+        let link = link.max(self.link());
+        self.is_included = link >= Link::Included;
+        self.is_adopted = link == Link::Included;
+        self.is_succeeded = link == Link::Succeeded;
+    }
 }
 
 impl Record {
+    /// Whether both archivers had the same host name, endpoints, boot and container.
+    pub fn is_beside(&self, other: &Record) -> bool {
+        (self.place, self.boot) == (other.place, other.boot)
+    }
+
     pub fn retain(&self) -> Retain {
         match self.period {
             0 => Retain::Unknown,

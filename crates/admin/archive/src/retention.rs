@@ -1,23 +1,25 @@
 //! Decides which objects have expired. It needs only the snapshots, the records and the last chunk of each timeline.
 //!
-//! Three things can mislead it, and each has a rule:
+//! 1. An object expires when no time within its recorded period needs it, or within a longer one that was recorded
+//!    later. Any archiver of its cluster, or of a restore of that cluster, then removes it.
+//! 2. The newest state of a history never expires. A timeline is a history of its own until an archiver proves that its
+//!    cluster has all writes of that timeline.
+//! 3. Only `prune`, or the same archiver after a restart, shortens a recorded period.
 //!
-//! - **Another cluster can have the same id.** Each timeline therefore keeps its own retention, until an archiver proves
-//!   that its cluster has all writes of that timeline. The archiver's timeline then *continues* it.
-//! - **A flag can be forgotten.** Without it, an archiver takes the recorded retention.
-//! - **A clock can be wrong.** Ages are therefore measured, and never computed from two dates. Each archiver notes when it
-//!   has first seen a timeline, and the next one adds its own time to that. Time without an archiver does not count.
+//! A clock can be wrong, so ages are measured, and never computed from two dates. Each archiver notes when it has first
+//! seen a timeline, and the next one adds its own time to that. Time without an archiver does not count.
 
+mod expiry;
 #[cfg(test)]
 mod tests;
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::BTreeMap;
+use std::cmp::Ordering::{Equal, Greater, Less};
 use std::time::Duration;
 
-use crate::catalog::{Catalog, Span, Timeline};
-use crate::name::{BLOCK, Label, Manifest, Name, TimelineId};
-use crate::record::{Other, Record};
+pub use self::expiry::{Expired, Expiry, retention};
+use crate::catalog::{Catalog, Timeline};
+use crate::name::TimelineId;
+use crate::record::{Link, Other, Record};
 use crate::{Retain, Time};
 
 /// What an archiver knows at one moment.
@@ -26,80 +28,131 @@ pub struct Observer<'a> {
     pub now: Time,
     /// `--retain`
     pub given: Option<Retain>,
+    /// Whether that flag can be read in two ways. Nothing is shortened or removed then.
+    pub is_ambiguous: bool,
     /// Whether its cluster provably has all writes of a timeline.
     pub has_writes: &'a dyn Fn(&Timeline) -> bool,
-    /// Whether a record is from an archiver that ran in its place, and runs no more.
-    pub is_restart: &'a dyn Fn(&Record) -> bool,
+    /// Whether the process that has written a record still runs on this machine.
+    pub is_running: &'a dyn Fn(&Record) -> bool,
     /// Whether the location is full. No timeline can grow then, so waiting for one would show nothing.
     pub is_full: bool,
 }
 
+/// Who has written a timeline.
+#[derive(Clone, Copy)]
+enum Writer {
+    /// This archiver, before a restart. A timeline without a record has no other owner, and counts too.
+    Same,
+    /// One of several that have run side by side in this place.
+    Neighbour,
+    /// One in another place, container or boot. This cluster may be a copy of its cluster.
+    Stranger,
+}
+
 impl Observer<'_> {
-    /// Brings the archiver's record up to date, puts it into the catalog of its cluster, and returns what has expired.
+    /// Brings the archiver's record up to date, puts it into the catalog, and returns what has expired. The catalog has
+    /// the archiver's cluster, and the others of its series of restores.
     pub fn review(&self, catalog: &mut Catalog, record: &mut Record) -> Expiry {
         catalog.assume(self.id, self.now, record);
-        let (own, mut heads) = (&catalog.timelines[self.id], catalog.heads());
-        heads.retain(|head| head.id != own.id && !head.has_other_origin(own.lineage().as_ref()));
+        let heads = self.related(catalog);
         self.measure(catalog, record);
+
         if record.since == 0 {
             record.set_retain(self.given.unwrap_or_else(|| self.recorded(&heads)));
-            record.since = self.now.0.max(1);
-            // A timeline that has run beside a predecessor is a second archiver's, whose owner has shortened nothing.
-            for (head, earlier) in predecessors(&heads, record.retain()) {
-                record.since = record.since.min(earlier.since).max(1);
-                record.others.entry(head.id.name.clone()).and_modify(|it| it.is_own = true);
-            }
+            let latest = heads.iter().max_by_key(|head| head.active()).and_then(|head| head.record.as_ref());
+            let unchanged = latest.filter(|it| it.period == record.period);
+            record.since = unchanged.map_or(self.now.0, |it| it.since.min(self.now.0)).max(1);
         }
-        // The records of these timelines are read only in the next pass. Until then, their retention is unknown.
-        let mut returned = Vec::new();
+        record.has_neighbours |= self.finds_neighbours(&heads, record);
         for head in heads {
-            // A copy of the cluster has all writes too, and a member that takes over may have an outdated flag. Only the
-            // owner's own restart is an explicit change.
-            let is_restart = head.record.as_ref().is_none_or(self.is_restart);
-            // The clone of a machine has its place too, and nothing tells it from a machine that has rebooted.
-            let is_owner = is_restart && head.record.as_ref().is_none_or(|it| it.boot == record.boot);
-            let is_own = head.active().0 <= record.since || record.about(head).is_some_and(|it| it.is_own);
-            let may_apply = match head.retain().cmp(&record.retain()) {
-                Ordering::Equal => true,
-                // A second archiver in this place must find its own timeline, or its next start would look like a change.
-                Ordering::Less => is_own || !is_restart,
-                Ordering::Greater => is_own && is_owner && self.given.is_some(),
-            };
-            let has_ended = (self.is_full && is_restart) || !head.may_grow(self.age(record, head, head.active()));
-            if may_apply && has_ended && (self.has_writes)(head) {
-                for timeline in catalog.timelines.values().filter(|it| head.includes(it)) {
-                    let is_adopted = !is_owner
-                        || head.record.as_ref().and_then(|it| it.about(timeline)).is_some_and(|it| it.is_adopted);
-                    if is_adopted && head.retain() > record.retain() {
-                        returned.push(timeline.id.clone());
-                    } else {
-                        record
-                            .others
-                            .entry(timeline.id.name.clone())
-                            .and_modify(|it| *it = Other { is_continued: true, is_adopted, ..*it });
-                    }
-                }
-            }
+            self.succeed(catalog, head, record);
         }
         catalog.assume(self.id, self.now, record);
-        let (own, age) = (&catalog.timelines[self.id], |timeline: &Timeline, time| self.age(record, timeline, time));
-        let mut expiry = Expiry::new(catalog, &age);
-        // Another history's owner may have asked for more, without being able to record it yet.
-        let is_abandoned = |it: &Timeline| !catalog.are_apart(own, it) && !it.may_grow(age(it, it.active()));
-        expiry.0.retain(|id, _| own.includes(&catalog.timelines[id]) || is_abandoned(&catalog.timelines[id]));
-        expiry.0.retain(|id, _| !returned.contains(id));
+
+        let least = if self.is_ambiguous { Retain::Forever } else { record.retain() };
+        let mut expiry = Expiry::new(catalog, Some(least), &|timeline, time| self.age(record, timeline, time));
+        expiry.0.retain(|id, _| self.looks_after(catalog, record, &catalog.timelines[id]));
         expiry
     }
 
-    /// A history that may be this cluster's past, and has expired. The newest states of such ones stay, and add up.
-    pub fn leftover<'a>(&self, catalog: &'a Catalog, record: &Record) -> Option<&'a Timeline> {
-        let is_left = |head: &&Timeline| {
-            let retain = head.record.as_ref().map_or(record.retain(), |it| it.retain().max(record.retain()));
-            let silence = self.age(record, head, head.active());
-            let has_expired = retain.period().is_some_and(|period| silence >= period) && !head.may_grow(silence);
-            has_expired && !head.parts.is_empty() && !catalog.are_apart(&catalog.timelines[self.id], head)
+    /// Decides how this archiver's timeline is linked to another head.
+    fn link(&self, head: &Timeline, record: &Record) -> Link {
+        let is_proven = record.link(head) > Link::Separate || (self.has_writes)(head);
+        if !is_proven || head.is_unread() || !self.has_ended(record, head) {
+            return Link::Separate;
+        }
+
+        let writer = match &head.record {
+            Some(other) if !other.is_beside(record) => Writer::Stranger,
+            Some(_) if record.has_neighbours => Writer::Neighbour,
+            Some(_) | None => Writer::Same,
         };
-        catalog.heads().into_iter().find(is_left)
+        let is_explicit = self.given.is_some() && !self.is_ambiguous;
+        match (writer, record.retain().cmp(&head.retain()), is_explicit) {
+            (Writer::Same, Equal | Greater, _) | (Writer::Same, Less, true) => Link::Owned,
+            (Writer::Same, Less, false) => Link::Succeeded,
+            (Writer::Neighbour, Equal, _) => Link::Included,
+            (Writer::Neighbour, Less | Greater, _) => Link::Succeeded,
+            (Writer::Stranger, Equal | Greater, _) => Link::Included,
+            (Writer::Stranger, Less, _) => Link::Succeeded,
+        }
+    }
+
+    /// Records the link to a head, and to the timelines before it. A chain has the weaker of its links.
+    fn succeed(&self, catalog: &Catalog, head: &Timeline, record: &mut Record) {
+        let first = self.link(head, record);
+        for timeline in catalog.timelines.values() {
+            let link = match first.min(head.link(timeline)) {
+                Link::Included if record.retain() < head.retain() => Link::Succeeded,
+                link => link,
+            };
+            record.others.entry(timeline.id.name.clone()).and_modify(|other| other.raise(link));
+        }
+    }
+
+    /// The other heads that may be of this cluster.
+    fn related<'a>(&self, catalog: &'a Catalog) -> Vec<&'a Timeline> {
+        let lineage = catalog.timelines[self.id].lineage();
+        let mut heads = catalog.heads_beside(self.id);
+        heads.retain(|head| !head.has_other_origin(lineage.as_ref()));
+        heads
+    }
+
+    /// Whether this archiver removes what has expired of a timeline. A second bootstrap of its id is another cluster.
+    fn looks_after(&self, catalog: &Catalog, record: &Record, timeline: &Timeline) -> bool {
+        let own = &catalog.timelines[self.id];
+        let is_restored = own.lineage().is_some_and(|it| it.is_restored()) || !record.restore_token.is_empty();
+        let is_twin = !is_restored && own.has_other_origin(catalog.lineage_of(timeline).as_ref());
+        own.continues(timeline) || (!is_twin && self.has_ended(record, timeline))
+    }
+
+    fn has_ended(&self, record: &Record, timeline: &Timeline) -> bool {
+        let has_exited = timeline.record.as_ref().is_some_and(|it| it.place == record.place && !(self.is_running)(it));
+        (self.is_full && has_exited) || !timeline.may_grow(self.age(record, timeline, timeline.active()))
+    }
+
+    /// Whether archivers with different periods have run in this place at the same time.
+    fn finds_neighbours(&self, heads: &[&Timeline], record: &Record) -> bool {
+        let mut runs = vec![(record, i64::MAX)];
+        for head in heads {
+            if let Some(other) = head.record.as_ref().filter(|it| it.is_beside(record)) {
+                runs.push((other, if (self.is_running)(other) { i64::MAX } else { head.active().0 }));
+            }
+        }
+
+        runs.iter().any(|(one, end)| {
+            let overlaps = |other: &Record, other_end| one.since < other_end && other.since < *end;
+            one.has_neighbours || runs.iter().any(|(other, end)| one.period != other.period && overlaps(other, *end))
+        })
+    }
+
+    /// An old history of this cluster that never expires, because it has no recorded period.
+    pub fn leftover<'a>(&self, catalog: &'a Catalog, record: &Record) -> Option<&'a Timeline> {
+        let period = record.retain().period()?;
+        let is_old = |head: &Timeline| self.age(record, head, head.active()) >= period && self.has_ended(record, head);
+
+        let mut unknown = self.related(catalog).into_iter().filter(|it| it.retain() == Retain::Unknown);
+        unknown.find(|head| !head.parts.is_empty() && !head.is_unread() && is_old(head))
     }
 
     /// The retention without the flag. A head that may be of another cluster can only lengthen it.
@@ -132,84 +185,5 @@ impl Observer<'_> {
     /// The least time that has passed since a time of a timeline.
     fn age(&self, record: &Record, timeline: &Timeline, time: Time) -> Duration {
         self.now.since(Time(time.0.saturating_add(record.about(timeline).map_or(0, |it| it.shift))))
-    }
-}
-
-/// The heads that an archiver with this retention has probably written itself. After a change of its flag, it cannot tell
-/// which of two archivers it was, and assumes the one that keeps less.
-fn predecessors<'a>(heads: &[&'a Timeline], retain: Retain) -> Vec<(&'a Timeline, &'a Record)> {
-    let all = || heads.iter().filter_map(|head| Some((*head, head.record.as_ref()?)));
-    let is_changed = all().all(|(head, _)| head.retain() != retain);
-    let keeps_less = |head: &Timeline| all().any(|(_, it)| it.retain() > head.retain() && it.since <= head.active().0);
-    let least = all().filter(|(head, _)| keeps_less(head)).map(|(head, _)| head.retain()).min();
-    all().filter(|(head, _)| Some(head.retain()) == if is_changed { least } else { Some(retain) }).collect()
-}
-
-/// The longest retention of the heads that include a timeline, or that may continue it without a proof.
-pub fn retention(
-    catalog: &Catalog,
-    heads: &[&Timeline],
-    timeline: &Timeline,
-    age: &dyn Fn(&Timeline, Time) -> Duration,
-) -> Retain {
-    let (silence, lineage) = (age(timeline, timeline.active()), catalog.lineage_of(timeline));
-    let may_continue = |head: &&&Timeline| {
-        let is_related = head.id.cluster == timeline.id.cluster && !head.has_other_origin(lineage.as_ref());
-        is_related && head.record.is_some() && age(head, head.active()) <= silence && !timeline.may_grow(silence)
-    };
-    let own = heads.iter().filter(|head| head.includes(timeline)).map(|head| head.retain()).max();
-    heads.iter().filter(may_continue).map(|head| head.retain()).fold(own.unwrap_or(Retain::Unknown), Retain::max)
-}
-
-/// What is deleted of a timeline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expired {
-    All,
-    /// Everything that this snapshot and later states do not need.
-    Before(Manifest),
-}
-
-/// The timelines that have expired objects.
-#[derive(Debug)]
-pub struct Expiry(pub BTreeMap<TimelineId, Expired>);
-
-impl Expiry {
-    /// Keeps the states within each history's retention, and the last snapshot before them. The newest state of a
-    /// history therefore always stays.
-    pub fn new(catalog: &Catalog, age: &dyn Fn(&Timeline, Time) -> Duration) -> Expiry {
-        let heads = catalog.heads();
-        let expired = |timeline: &Timeline| {
-            let owners = || heads.iter().filter(|head| head.includes(timeline));
-            let (silence, period) =
-                (age(timeline, timeline.active()), retention(catalog, &heads, timeline, age).period()?);
-            let is_old = |span: &Span<'_>| age(span.timeline, span.snapshot().time) >= period;
-            let last = timeline.spans().next_back();
-            let replaces = |span: Span<'_>| {
-                let rank = |it: Span<'_>| (it.snapshot().revision, Reverse(age(it.timeline, it.snapshot().time)));
-                is_old(&span)
-                    && span.snapshot().revision >= timeline.last_revision()
-                    && Some(rank(span)) > last.map(rank)
-            };
-            let is_replaced = |head: &&Timeline| {
-                head.id != timeline.id && catalog.spans().filter(|it| head.includes(it.timeline)).any(replaces)
-            };
-            if silence >= period && owners().all(is_replaced) {
-                return Some(Expired::All);
-            }
-            timeline.spans().rfind(is_old).map(|span| Expired::Before(span.snapshot()))
-        };
-        Expiry(catalog.timelines.values().filter_map(|it| Some((it.id.clone(), expired(it)?))).collect())
-    }
-
-    pub fn covers(&self, name: &Name) -> bool {
-        let Some(expired) = self.0.get(&name.timeline) else { return false };
-        let Expired::Before(first) = expired else { return true };
-        match name.label {
-            Label::Chunk(chunk) => chunk.sequence < first.sequence,
-            Label::Manifest(manifest) => manifest.time < first.time,
-            Label::Part(part) => part.time < first.time,
-            Label::Index(block) => block <= first.sequence / BLOCK,
-            Label::Record(_) => false,
-        }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use archive::read::Options;
-use archive::time::parse_period;
+use archive::time::{parse_period, with_months};
 use archive::{Credentials, Identities, Retain};
 use clap::ArgMatches;
 use syntax::shell_word;
@@ -29,6 +29,8 @@ pub const TEMP_DIR: Flag =
 /// See [`credentials`].
 pub const CLOUD_CREDENTIALS: Flag =
     Flag::switch("cloud-credentials", "Get the keys of a bucket from the instance, the container or a web identity");
+/// See [`recipients`].
+pub const RECIPIENT: Flag = Flag::new("recipient", Kind::Texts, "", "Encrypt for these public keys of age (age1...)");
 /// See [`retain`].
 pub const RETAIN: Flag = Flag::text(
     "retain",
@@ -40,6 +42,8 @@ pub const RETAIN: Flag = Flag::text(
 pub const PARENT_PID_VARIABLE: &str = "QUORATE_ARCHIVER_PARENT_PID";
 /// The endpoint at which a member serves its archiver without credentials. It overrides the flags.
 pub const PARENT_ENDPOINT_VARIABLE: &str = "QUORATE_ARCHIVER_PARENT_ENDPOINT";
+/// Why the member's settings leave the retention in doubt.
+pub const AMBIGUITY_VARIABLE: &str = "QUORATE_ARCHIVER_AMBIGUITY";
 
 /// The flags of all commands that read an archive.
 pub const READING: [Flag; 4] = [IDENTITY, TIMELINE, TEMP_DIR, CLOUD_CREDENTIALS];
@@ -64,9 +68,34 @@ pub fn credentials(matches: &ArgMatches) -> Credentials {
 
 /// The retention, if it is given.
 pub fn retain(matches: &ArgMatches) -> Result<Option<Retain>> {
-    let parse =
-        |text: String| if text == "forever" { Ok(Retain::Forever) } else { period(&RETAIN, matches).map(Retain::For) };
-    given(&RETAIN, matches).map(parse).transpose()
+    refuse_ambiguity(&RETAIN, matches)?;
+    longest_retain(matches)
+}
+
+/// Like [`retain`], but an ambiguous unit counts as months.
+pub fn longest_retain(matches: &ArgMatches) -> Result<Option<Retain>> {
+    let Some(text) = given(&RETAIN, matches) else { return Ok(None) };
+    if text.eq_ignore_ascii_case("forever") {
+        return Ok(Some(Retain::Forever));
+    }
+
+    let months = with_months(&text).and_then(|text| parse_period(&text));
+    let invalid =
+        || Failure::arguments(format!("--retain {text:?} is not a period: give one such as 12h, 7d, 6mo or forever"));
+    Ok(Some(Retain::For(months.or_else(|| parse_period(&text)).ok_or_else(invalid)?)))
+}
+
+/// A message, if the period of a flag may mean minutes or months.
+pub fn ambiguity(flag: &Flag, matches: &ArgMatches) -> Option<String> {
+    let text = flag.value(matches);
+    let months = with_months(&text)?;
+    let minutes = months.replacen("mo", "min", 1);
+    Some(format!("--{} {text} is ambiguous: write {months} for months, or {minutes} for minutes", flag.name))
+}
+
+/// Fails with that message.
+pub fn refuse_ambiguity(flag: &Flag, matches: &ArgMatches) -> Result<()> {
+    ambiguity(flag, matches).map_or(Ok(()), |text| Err(Failure::arguments(text)))
 }
 
 /// The value of a flag that takes a period.
@@ -75,6 +104,15 @@ pub fn period(flag: &Flag, matches: &ArgMatches) -> Result<Duration> {
     parse_period(&text).ok_or_else(|| {
         Failure::arguments(format!("--{} {text:?} is not a period: give one such as 30s, 12h or 7d", flag.name))
     })
+}
+
+/// The keys of [`RECIPIENT`]. An unset variable must not turn encryption off, so an empty list is refused.
+pub fn recipients(matches: &ArgMatches) -> Result<Vec<String>> {
+    let keys = RECIPIENT.list(matches);
+    if keys.is_empty() && RECIPIENT.is_given(matches) {
+        return Err(Failure::arguments("--recipient is empty: give a public key of age, or omit the flag"));
+    }
+    Ok(keys)
 }
 
 /// The directory for temporary copies of snapshots.

@@ -47,6 +47,7 @@ pub fn is_called() -> bool {
 /// Runs the command line of this process and returns the exit code.
 pub fn main() -> ExitCode {
     let line: Vec<OsString> = std::env::args_os().skip(1).collect();
+    cmd::archive::report_usage_error(&ETCDCTL, &line);
     let (result, hint) = match route(&line, v2::variables::is_selected()) {
         Route::V3 { hint } => (run_v3(), hint),
         Route::V3Only(reason) => (fall_back(&reason), None),

@@ -42,7 +42,12 @@ pub fn credentials(user: &str, password: String, prompt: &str) -> Result<Option<
 /// The credentials of `user`, if [`FILE_VARIABLE`] is set. Each login reads the file again, so that an archiver outlasts a
 /// change of the password.
 pub fn from_file(user: &str) -> Result<Option<Credentials>> {
-    let mut credentials = read_file()?.inspect(|it| warn_about(it)).map(|password| Credentials::user(user, password));
+    let password = read_file()?;
+    if password.as_ref().is_some_and(|it| it.trim() != it) {
+        out::warning(&format!("the password in {FILE_VARIABLE} begins or ends with spaces, which are part of it"));
+    }
+
+    let mut credentials = password.map(|password| Credentials::user(user, password));
     if let Some(Credentials::User { reload, .. }) = &mut credentials {
         *reload = || file().filter(|path| path.is_file()).and_then(|_| read_file().ok()?);
     }

@@ -388,6 +388,9 @@ pub struct Archiver {
     /// Whether its location is a directory on the same device as its data. False if that is unknown.
     #[prost(bool, tag = "5")]
     pub is_on_data_disk: bool,
+    /// The retention in the last report of any archiver, if that came in the last 30 seconds. Otherwise 0.
+    #[prost(uint64, tag = "6")]
+    pub reported_retain_seconds: u64,
 }
 /// A peer whose data neither descends from this member's nor precedes it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -502,6 +505,9 @@ pub struct ReportBackupRequest {
     /// A lasting failure, also one of retention. Empty if there is none.
     #[prost(string, tag = "3")]
     pub failure: ::prost::alloc::string::String,
+    /// The period of its retention, or 0 if nothing expires.
+    #[prost(uint64, tag = "4")]
+    pub retain_seconds: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportBackupResponse {

@@ -16,9 +16,10 @@ mod successors;
 
 pub use availability::client_tls_advice;
 pub(crate) use availability::{is_stuck, transfers};
+pub use backups::RETAIN_SECONDS_MIN;
 pub(crate) use cluster::{Cluster, is_new};
 pub use cluster::{rejection, tls_error};
-pub use identities::{identities_of, replaces, used_certificates};
+pub use identities::{BORING_CLIENTS, identities_of, replaces, used_certificates};
 pub use machines::CERTIFICATE_WARNING_SECONDS;
 pub use production::production;
 use proto::quoratepb::Finding;
@@ -48,11 +49,13 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         repairs::possible_losses,
         repairs::recent,
         backups::archivers,
+        backups::short_retention,
         machines::disks,
         machines::round_trips,
         machines::clocks,
         machines::certificates,
         identities::missing_names,
+        identities::name_constraints,
         identities::client_certificates,
         identities::unrevoked_hosts,
         machines::versions,

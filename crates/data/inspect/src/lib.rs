@@ -21,8 +21,8 @@ use std::time::SystemTime;
 
 pub use diagnosis::{diagnose, diagnose_at, members_of};
 pub use findings::{
-    CERTIFICATE_WARNING_SECONDS, client_tls_advice, identities_of, production, rejection, replaces, tls_error,
-    used_certificates,
+    BORING_CLIENTS, CERTIFICATE_WARNING_SECONDS, RETAIN_SECONDS_MIN, client_tls_advice, identities_of, production,
+    rejection, replaces, tls_error, used_certificates,
 };
 pub use histories::{are_apart, judged};
 pub use metrics::{measure_clock, observe};

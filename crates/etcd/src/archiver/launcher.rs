@@ -3,7 +3,8 @@
 //! In a cluster of `etcdutl cluster init`, no file may give that access. Each process gets a unix socket in the abstract
 //! namespace, which has no path and vanishes with the member. Anyone can connect there, so both ends check the other's pid.
 
-use cmdline::archive_flags::{PARENT_ENDPOINT_VARIABLE, PARENT_PID_VARIABLE};
+use super::arguments::{self, is_given};
+use cmdline::archive_flags::{AMBIGUITY_VARIABLE, PARENT_ENDPOINT_VARIABLE, PARENT_PID_VARIABLE};
 use config::Config;
 use net::Edge;
 use node::Handle;
@@ -64,11 +65,6 @@ async fn listen(listener: Listener, pid: u32, edge: Arc<Edge>, handle: Handle) {
     }
 }
 
-/// Whether `--archive-args` has this flag.
-pub(super) fn is_given(config: &Config, flag: &str) -> bool {
-    config.archive_args.iter().any(|word| word.split('=').next() == Some(&format!("--{flag}")))
-}
-
 fn has_login(config: &Config) -> bool {
     is_given(config, "user") || is_given(config, "auth-jwt-token")
 }
@@ -77,7 +73,9 @@ fn command(config: &Config, location: &str) -> Command {
     // The link still works after an upgrade has replaced the file.
     let link = Some(PathBuf::from("/proc/self/exe")).filter(|link| link.exists());
     let mut command = Command::new(link.or_else(|| std::env::current_exe().ok()).unwrap_or_else(|| "etcdctl".into()));
-    command.arg0("etcdctl").args(["archive", "run"]).args(&config.archive_args).args(["--", location]);
+    command.arg0("etcdctl").args(["archive", "run"]).args(arguments::kept_recipients(config));
+    command.args(&config.archive_args).args(["--", location]);
+    command.envs(arguments::ambiguity(config).map(|text| (AMBIGUITY_VARIABLE, text)));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).env_remove("NOTIFY_SOCKET");
     command.env(PARENT_PID_VARIABLE, std::process::id().to_string());
     let (clients, mut urls) = (&config.security.clients, config.advertise_client_urls.clone());

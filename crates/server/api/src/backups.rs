@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// An archiver repeats its report every 10 seconds. Reports do not name their sender, so a good one must not erase the
 /// failure of another archiver. Failures expire instead.
-const FAILURE_LIFETIME: Duration = Duration::from_secs(30);
+const REPORT_LIFETIME: Duration = Duration::from_secs(30);
 const FAILURE_CHARACTERS_MAX: usize = 1000;
 
 #[derive(Default)]
@@ -15,6 +15,7 @@ struct Known {
     backups: Backups,
     own: Archiver,
     reported: Option<(Instant, String)>,
+    retain_seconds: Option<(Instant, u64)>,
 }
 
 fn locked(handle: &Handle) -> MutexGuard<'_, Known> {
@@ -28,8 +29,13 @@ pub(crate) fn known(handle: &Handle) -> Backups {
 /// The state of this member's archiver, with the recent failure of any.
 pub(crate) fn archiver(handle: &Handle) -> Archiver {
     let known = locked(handle);
-    let reported = known.reported.clone().filter(|(at, _)| at.elapsed() < FAILURE_LIFETIME);
-    Archiver { reported_failure: reported.map(|(_, text)| text).unwrap_or_default(), ..known.own.clone() }
+    let reported = known.reported.clone().filter(|(at, _)| at.elapsed() < REPORT_LIFETIME);
+    let retain = known.retain_seconds.filter(|(at, _)| at.elapsed() < REPORT_LIFETIME);
+    Archiver {
+        reported_retain_seconds: retain.map_or(0, |(_, seconds)| seconds),
+        reported_failure: reported.map(|(_, text)| text).unwrap_or_default(),
+        ..known.own.clone()
+    }
 }
 
 /// Records that this member can run an archiver, and why that cannot archive. `failure` is empty if it can.
@@ -57,6 +63,7 @@ pub(crate) fn record_snapshot(handle: &Handle) {
 pub(crate) fn record_report(handle: &Handle, report: &ReportBackupRequest) {
     let (mut known, now) = (locked(handle), inspect::seconds(SystemTime::now()));
     known.backups.report_time = now;
+    known.retain_seconds = Some((Instant::now(), report.retain_seconds));
     if report.is_restorable {
         known.backups.archive_time = known.backups.archive_time.max(now - report.age_seconds as f64);
     }

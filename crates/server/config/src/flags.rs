@@ -8,6 +8,7 @@
 //! translation pass over the same table, and its error messages would differ from etcd's.
 
 pub mod args;
+pub(crate) mod arguments;
 pub mod file;
 pub mod help;
 pub mod hint;

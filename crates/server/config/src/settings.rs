@@ -4,6 +4,7 @@
 //! through its argument. Checks that depend on the data directory or on name resolution run at startup, through
 //! methods here and in [`cluster`].
 
+mod archive;
 mod auth;
 mod cluster;
 mod compaction;
@@ -133,6 +134,9 @@ pub struct Config {
     pub archive_location: Option<String>,
     /// Further arguments of `etcdctl archive run`.
     pub archive_args: Vec<String>,
+    /// The earlier values of `--archive-args`, if it is given several times.
+    #[doc(hidden)]
+    pub replaced_archive_args: Vec<String>,
     /// No other cluster uses that location, so any data there is of this one.
     pub archive_exclusive: bool,
     /// The backup with which a new cluster begins.

@@ -4,6 +4,7 @@
 //! asked for it, so each store's keys are checked first.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as S3};
@@ -65,6 +66,10 @@ impl Service {
 pub struct Bucket {
     /// Its keys begin after the prefix.
     pub objects: Arc<dyn ObjectStore>,
+    /// The same, with a request for each object that it deletes.
+    pub singly: Arc<dyn ObjectStore>,
+    /// Whether the store has shown that it knows no request for several objects.
+    pub lacks_bulk_delete: Arc<AtomicBool>,
     /// Its keys include the prefix.
     pub pages: Arc<dyn PaginatedListStore>,
     /// Empty, or with a final slash.
@@ -116,11 +121,12 @@ impl Bucket {
                 let has_keys = get(S3::AccessKeyId).and(get(S3::SecretAccessKey)).is_some();
                 check(has_keys, get(S3::S3Endpoint).or(get(S3::Endpoint)))?;
                 let region = get(S3::Region).unwrap_or_else(|| "us-east-1".to_owned());
-                let store = builder.with_bucket_name(name).with_retry(retry).with_http_connector(http.clone()).build();
+                let builder = builder.with_bucket_name(name).with_retry(retry).with_http_connector(http.clone());
+                let store = builder.clone().build();
                 if let (Ok(store), false) = (&store, is_express) {
                     http.add_checksums(Checksums { credentials: store.credentials().clone(), region });
                 }
-                store.map(both)
+                store.and_then(|store| Ok(erased(store, builder.with_disable_bulk_delete(true).build()?)))
             }
             Service::Google => {
                 let builder =
@@ -133,7 +139,11 @@ impl Bucket {
                     Google::BearerToken,
                 ];
                 check(keys.into_iter().find_map(get).is_some(), get(Google::BaseUrl))?;
-                builder.with_bucket_name(name).with_retry(retry).with_http_connector(http.clone()).build().map(both)
+                let builder = builder.with_bucket_name(name).with_retry(retry).with_http_connector(http.clone());
+                builder
+                    .clone()
+                    .build()
+                    .and_then(|store| Ok(erased(store, builder.with_disable_bulk_delete(true).build()?)))
             }
             Service::Azure => {
                 let builder = variables.configure(MicrosoftAzureBuilder::new(), MicrosoftAzureBuilder::with_config)?;
@@ -156,14 +166,17 @@ impl Bucket {
                     (None, Some(url)) => builder.with_msi_endpoint(url),
                     (None, None) => builder,
                 };
-                builder.with_container_name(name).with_retry(retry).with_http_connector(http.clone()).build().map(both)
+                let builder = builder.with_container_name(name).with_retry(retry).with_http_connector(http.clone());
+                builder.build().map(|store| erased(store.clone(), store))
             }
         };
-        let (objects, pages) =
+        let (objects, pages, singly) =
             stores.map_err(|error| Error::Argument(format!("the variables {family}* are invalid: {error}")))?;
         Ok(Bucket {
             prefix: if prefix.as_ref().is_empty() { String::new() } else { format!("{prefix}/") },
-            objects: Arc::new(PrefixStore::new(objects, prefix)),
+            objects: Arc::new(PrefixStore::new(objects, prefix.clone())),
+            singly: Arc::new(PrefixStore::new(singly, prefix)),
+            lacks_bulk_delete: Arc::default(),
             pages,
             is_sorted: !is_express,
             http,
@@ -171,7 +184,10 @@ impl Bucket {
     }
 }
 
-fn both(store: impl ObjectStore + PaginatedListStore) -> (Arc<dyn ObjectStore>, Arc<dyn PaginatedListStore>) {
+fn erased<S: ObjectStore + PaginatedListStore>(
+    store: S,
+    singly: S,
+) -> (Arc<dyn ObjectStore>, Arc<dyn PaginatedListStore>, Arc<dyn ObjectStore>) {
     let store = Arc::new(store);
-    (store.clone(), store)
+    (store.clone(), store, Arc::new(singly))
 }

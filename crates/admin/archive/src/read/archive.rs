@@ -9,7 +9,8 @@ use super::fetch::Fetcher;
 use super::select::{Point, Target, nearest, select};
 use crate::catalog::{Catalog, Span, Timeline};
 use crate::location::Indexes;
-use crate::name::{Name, ROOT, TimelineId};
+use crate::name::{Label, Name, ROOT, TimelineId};
+use crate::retention::{Expired, Expiry};
 use crate::{Error, Identities, Location, Report, Time};
 
 /// The most damaged objects that one command works around.
@@ -90,7 +91,9 @@ impl Archive {
             let named = catalog.named(&id)?;
             catalog.timelines.retain(|id, _| named.contains(id));
         }
-        let problems = [catalog.problems(), catalog.read_records(&location).await?].concat();
+        let unreadable = catalog.read_records(&location).await?;
+        forget_expired(&mut catalog, &location).await;
+        let problems = [catalog.problems(), unreadable].concat();
         let fetcher = Fetcher { location, identities, temp_dir, progress };
         Ok(Archive { catalog, fetcher, highest_revision, problems })
     }
@@ -200,6 +203,32 @@ impl Archive {
             causes.join("; "),
             nearest(&self.catalog, target)
         ))
+    }
+}
+
+/// Drops what looks incomplete only because retention is deleting it. That begins with the oldest manifests.
+async fn forget_expired(catalog: &mut Catalog, location: &Location) {
+    let mut remains = Vec::new();
+    for timeline in catalog.timelines.values_mut().filter(|it| !it.problems().is_empty()) {
+        while let Some(first) = timeline.manifests.first()
+            && location.lacks(&timeline.name(Label::Manifest(first.label), first.suffix)).await
+        {
+            timeline.manifests.remove(0);
+        }
+        if let (None, Some(last)) = (timeline.manifests.first(), timeline.chunks.last()) {
+            remains.push(timeline.name(Label::Chunk(last.label), last.suffix));
+        }
+    }
+    if remains.is_empty() {
+        return;
+    }
+
+    let now = Time::now();
+    let expiry = Expiry::new(catalog, None, &|_, time| now.since(time));
+    for name in remains {
+        if expiry.0.get(&name.timeline) == Some(&Expired::All) || location.lacks(&name).await {
+            catalog.timelines.remove(&name.timeline);
+        }
     }
 }
 

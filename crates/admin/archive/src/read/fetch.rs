@@ -59,7 +59,7 @@ impl Fetcher {
     }
 
     pub async fn summary(&self, span: Span<'_>) -> Result<Summary, Error> {
-        let name = span.timeline.name(Label::Manifest(span.snapshot()), span.manifest.suffix);
+        let name = span.name();
         self.get(name, |name, content| decode(&name, &content)).await
     }
 

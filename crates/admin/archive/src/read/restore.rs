@@ -12,10 +12,10 @@ use futures_util::future::OptionFuture;
 
 use super::archive::Archive;
 use super::merge::{Layout, Purpose};
+use super::rows::Rows;
 use super::select::{Point, Target, uncertain_users};
 use crate::catalog::Span;
 use crate::messages::{AuthState, Header, LeaseTtl};
-use crate::name::Label;
 use crate::scratch::{self, blocking};
 use crate::{Error, Parent, Retain, Time};
 
@@ -43,6 +43,10 @@ pub struct Restored {
     pub retain: Retain,
     /// The public keys of the given identities for which the history is encrypted.
     pub recipients: Vec<String>,
+    /// The URLs of the members that the cluster had.
+    pub urls: Vec<String>,
+    /// The revision of the users and roles.
+    pub auth_revision: u64,
 }
 
 impl Archive {
@@ -100,7 +104,7 @@ impl Archive {
             let settings = archive.settings(span).await?;
             Ok((archive.write(span, point, (file.clone(), path), fallback_ttl).await?, settings))
         };
-        let (((keys, leases), (retain, recipients)), point) = self.with(target, write).await?;
+        let (((keys, leases, rows), (retain, recipients)), point) = self.with(target, write).await?;
         let bump_revision = (self.highest_revision - point.revision) as u64 + offline::BUMP_MARGIN;
         let cluster = point.origin.as_ref().map_or(0, |(cluster, _)| *cluster);
         let parent = Parent { cluster, revision: point.revision, founder: self.catalog.founder(cluster) };
@@ -113,6 +117,8 @@ impl Archive {
             highest_revision: self.highest_revision,
             retain,
             recipients,
+            urls: rows.urls(),
+            auth_revision: rows.metadata().auth.revision(),
         })
     }
 
@@ -125,7 +131,7 @@ impl Archive {
         let mut recipients = Vec::new();
         for span in [newest.unwrap_or(span), span] {
             if recipients.is_empty() && span.manifest.suffix.is_encrypted {
-                let name = span.timeline.name(Label::Manifest(span.snapshot()), span.manifest.suffix);
+                let name = span.name();
                 recipients = self.fetcher.identities.recipients_of(&name, &self.fetcher.location.get(&name).await?);
             }
         }
@@ -146,14 +152,14 @@ impl Archive {
         self.fetcher.summary(next).await.is_ok_and(|summary| summary.auth == users)
     }
 
-    /// Returns the numbers of keys and leases. No object is read after the first byte is written.
+    /// Returns the numbers of keys and leases, and their source. No object is read after the first byte is written.
     async fn write(
         &self,
         span: Span<'_>,
         point: &mut Point,
         (file, path): (Arc<File>, &Path),
         fallback_ttl: Duration,
-    ) -> Result<(u64, u64), Error> {
+    ) -> Result<(u64, u64, Arc<Rows>), Error> {
         let (revision, snapshot) = (point.revision, span.snapshot());
         let chunks = span.chunks_until(revision);
         let (mut looked_up, mut auth, mut arrived) = (Vec::new(), None, None);
@@ -215,10 +221,10 @@ impl Archive {
         point.warnings.dedup();
 
         let leases = layout.leases(&ttls, &metadata.leases, fallback_seconds);
-        let (counts, path, progress) =
-            ((layout.keys, leases.len() as u64), path.to_owned(), self.fetcher.progress.clone());
+        let (written, path, progress) =
+            ((layout.keys, leases.len() as u64, rows.clone()), path.to_owned(), self.fetcher.progress.clone());
         let progress = move |percent| progress(format!("writing the snapshot: {percent} %"));
         blocking(move || layout.write(&rows, leases, (&file, &path), Purpose::Keep, &progress)).await?;
-        Ok(counts)
+        Ok(written)
     }
 }

@@ -52,6 +52,11 @@ impl Rows {
         Ok(Rows { image, metadata, revision, changes, dir: dir.to_owned() })
     }
 
+    /// The peer and client URLs of the members.
+    pub fn urls(&self) -> Vec<String> {
+        self.metadata().roster.members().flat_map(|it| it.peer_urls.iter().chain(&it.client_urls)).cloned().collect()
+    }
+
     /// The metadata of the snapshot.
     pub fn metadata(&self) -> &Metadata {
         &self.metadata

@@ -71,7 +71,7 @@ pub async fn select<'a>(
             restored.id.cluster
         ));
     }
-    let mut others = Vec::new();
+    let (mut others, mut superseded) = (Vec::new(), Vec::new());
     for (span, other) in found {
         let is_consistent = match target {
             _ if span.timeline.id.cluster != best.timeline.id.cluster => {
@@ -103,7 +103,11 @@ pub async fn select<'a>(
                 span.timeline.id.name
             ));
         }
-        others.extend(Some(span).filter(|_| !is_consistent));
+        if !is_consistent {
+            others.push(span);
+        } else if catalog.are_apart(span.timeline, best.timeline) {
+            superseded.push(span);
+        }
     }
     if let (Target::Revision(revision), true) = (target, others.is_empty()) {
         // After a restore, a later timeline can have another revision of this number in its snapshot.
@@ -120,20 +124,24 @@ pub async fn select<'a>(
     if others.is_empty() {
         return Ok(Some((best, point)));
     }
-    // The last timeline of a cluster stands for its earlier ones.
-    others.sort_by_key(|span| (span.timeline.id.cluster, std::cmp::Reverse(span.end())));
-    others.dedup_by(|next, last| {
-        next.timeline.id.cluster == last.timeline.id.cluster && next.timeline.id.cluster != best.timeline.id.cluster
-    });
-    others.push(best);
-    others.sort_by_key(|span| std::cmp::Reverse(span.timeline.end()));
+    // A timeline stands for those whose writes it provably has. Equal cluster ids prove nothing.
+    others.sort_by_key(|span| std::cmp::Reverse((span.timeline.last_revision(), span.end())));
+    superseded.reverse();
+    let mut offered = vec![best];
+    for span in others.into_iter().chain(superseded) {
+        let stands_for = |it: &Span<'_>| it.timeline.id.cluster == span.timeline.id.cluster && is_continued(span, *it);
+        if !offered[1..].iter().any(stands_for) {
+            offered.push(span);
+        }
+    }
+    offered.sort_by_key(|span| std::cmp::Reverse(span.timeline.end()));
     let line = |span: &Span<'_>| {
         let (id, revision, end) = (&span.timeline.id, span.timeline.last_revision(), span.timeline.end().floor());
         format!("\n  --timeline {}  (cluster {:x}, up to revision {revision} at {end})", id.name, id.cluster)
     };
     Err(Error::Unavailable(format!(
         "the archive has several histories, of different clusters or from before and after a restore. Choose one; the most recent is first:{}",
-        others.iter().map(line).collect::<String>()
+        offered.iter().map(line).collect::<String>()
     )))
 }
 
@@ -151,7 +159,7 @@ fn candidates(catalog: &Catalog, target: Target) -> Vec<Span<'_>> {
         let last: Vec<_> =
             found.iter().copied().filter(|it| heads.iter().any(|head| head.id == it.timeline.id)).collect();
         let replaces = |head: &Span<'_>, it: &Span<'_>| {
-            head.timeline.includes(it.timeline) && head.snapshot().revision >= it.last_revision()
+            head.timeline.continues(it.timeline) && head.snapshot().revision >= it.last_revision()
         };
         found.retain(|it| !last.iter().any(|head| head.timeline.id != it.timeline.id && replaces(head, it)));
     }
@@ -159,7 +167,11 @@ fn candidates(catalog: &Catalog, target: Target) -> Vec<Span<'_>> {
         // A snapshot has the history since the last compaction. The earliest is closest to the revision.
         found.extend(catalog.spans().filter(|it| (it.snapshot().oldest..it.snapshot().revision).contains(&revision)));
         found.sort_by_key(|span| (span.timeline.id.cluster, span.snapshot().time));
-        found.dedup_by_key(|span| span.timeline.id.cluster);
+        for span in std::mem::take(&mut found) {
+            if found.iter().all(|earlier| catalog.are_apart(earlier.timeline, span.timeline)) {
+                found.push(span);
+            }
+        }
     }
     found
 }
@@ -196,7 +208,7 @@ pub fn uncertain_users(span: Span<'_>) -> String {
 fn is_continued(span: Span<'_>, later: Span<'_>) -> bool {
     let is_misdated = |span: Span<'_>| span.end().since(Time::now()) > CONCURRENT;
     let is_below = later.timeline.manifests.first().is_some_and(|first| first.label.revision >= span.last_revision());
-    later.timeline.includes(span.timeline)
+    later.timeline.continues(span.timeline)
         || span.timeline.leads_to(later.timeline.lineage().as_ref())
         || (span.timeline.lineage().is_none() && is_misdated(span) && !is_misdated(later) && is_below)
 }

@@ -80,12 +80,24 @@ impl Source {
         let cluster =
             store::roster::identity::cluster_id(&rows.metadata().roster.members().map(|it| it.id).collect::<Vec<_>>());
         let (revision, leases) = (rows.revision, rows.metadata().leases.len() as u64);
+        let (urls, auth_revision) = (rows.urls(), rows.metadata().auth.revision());
         let keys = blocking(move || Layout::of(&rows, revision, revision)).await?.keys;
         let (point, bump_revision) = (Point { revision, ..Point::default() }, offline::BUMP_MARGIN);
         let (parent, retain, recipients) =
             (Parent { cluster, revision, founder: cluster }, Retain::Unknown, Vec::new());
         Ok((
-            Restored { point, parent, keys, leases, bump_revision, highest_revision: revision, retain, recipients },
+            Restored {
+                point,
+                parent,
+                keys,
+                leases,
+                bump_revision,
+                highest_revision: revision,
+                retain,
+                recipients,
+                urls,
+                auth_revision,
+            },
             None,
         ))
     }

@@ -11,9 +11,14 @@ use super::archive::Archive;
 use super::merge::{Layout, Purpose};
 use super::rows::Rows;
 use crate::Error;
-use crate::catalog::{Span, Timeline};
+use crate::catalog::{Catalog, Span, Timeline};
+use crate::location::Indexes;
 use crate::messages::{Header, KvHash};
+use crate::name::TimelineId;
 use crate::scratch::{self, blocking};
+
+/// How often the newest snapshot of a timeline may expire during its check.
+const REPLACEMENTS_MAX: usize = 20;
 
 /// The result of [`Archive::verify`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,31 +49,15 @@ impl Archive {
             timelines.sort_by_key(|timeline| timeline.end());
             let mut locked = None;
             for timeline in timelines {
-                let spans: Vec<Span<'_>> = timeline.spans().collect();
-                for (at, span) in spans.iter().enumerate() {
-                    // The chunks up to the next snapshot, which then takes over.
-                    let chunks = spans.get(at + 1).map_or(span.chunks.len(), |next| {
-                        let before =
-                            span.chunks.partition_point(|chunk| chunk.label.sequence < next.snapshot().sequence);
-                        before.max(span.chunks_until(next.snapshot().revision))
-                    });
-                    let span = Span { chunks: &span.chunks[..chunks], ..*span };
-                    match self.verify_span(span, &mut verified).await {
-                        Ok(()) => {}
-                        Err(Error::Key(why)) => {
-                            locked = Some(why);
-                            verified.problems.push(format!("{}: {why}", timeline.id));
-                            break;
-                        }
-                        Err(error @ Error::Data(_)) => verified.problems.push(format!("{}: {error}", timeline.id)),
-                        Err(error @ Error::Object { .. }) => {
-                            verified.problems.push(error.to_string());
-                            self.find_damage(span, &mut verified.problems).await;
-                        }
-                        Err(error) => return Err(error),
+                match self.verify_timeline(timeline, &mut verified).await {
+                    Err(Error::Key(why)) => {
+                        locked = Some(why);
+                        verified.problems.push(format!("{}: {why}", timeline.id));
                     }
+                    result => result?,
                 }
             }
+
             if let Some(why) = locked.filter(|_| verified.snapshots == 0) {
                 return Err(Error::Key(why));
             } else if verified.snapshots == 0 && verified.problems.is_empty() {
@@ -78,6 +67,54 @@ impl Archive {
             verified.problems.retain(|problem| seen.insert(problem.clone()));
             Ok(verified)
         })
+    }
+
+    /// If even its newest snapshot expires meanwhile, the one that has replaced it is checked.
+    async fn verify_timeline(&self, timeline: &Timeline, verified: &mut Verified) -> Result<(), Error> {
+        let (id, location) = (&timeline.id, &self.fetcher.location);
+        let mut vanished = self.verify_spans(&Vec::from_iter(timeline.spans()), verified).await?;
+
+        for _ in 0..REPLACEMENTS_MAX {
+            if vanished.is_none() {
+                break;
+            }
+            let catalog = Catalog::list(location, &TimelineId::parent(id.cluster), Indexes::Used, &|_| true).await?;
+            let later = catalog.spans().filter(|span| span.last_revision() >= timeline.last_revision());
+            let Some(newest) = later.max_by_key(|it| (it.timeline.id == *id, it.snapshot().time)) else { break };
+            vanished = self.verify_spans(&[newest], verified).await?;
+        }
+
+        verified.problems.extend(vanished.map(|error| error.to_string()));
+        Ok(())
+    }
+
+    /// Skips the spans that were deleted since the listing. Returns the error of the last one, if it is among them.
+    async fn verify_spans(&self, spans: &[Span<'_>], verified: &mut Verified) -> Result<Option<Error>, Error> {
+        let mut vanished = None;
+        for (at, span) in spans.iter().enumerate() {
+            // The chunks up to the next snapshot, which then takes over.
+            let chunks = spans.get(at + 1).map_or(span.chunks.len(), |next| {
+                let before = span.chunks.partition_point(|chunk| chunk.label.sequence < next.snapshot().sequence);
+                before.max(span.chunks_until(next.snapshot().revision))
+            });
+            let span = Span { chunks: &span.chunks[..chunks], ..*span };
+
+            vanished = None;
+            match self.verify_span(span, verified).await {
+                Ok(()) => {}
+                Err(error @ Error::Data(_)) => verified.problems.push(format!("{}: {error}", span.timeline.id)),
+                // Retention deletes a manifest before the objects that it needs.
+                Err(error @ Error::Object { .. }) if self.fetcher.location.lacks(&span.name()).await => {
+                    vanished = Some(error)
+                }
+                Err(error @ Error::Object { .. }) => {
+                    verified.problems.push(error.to_string());
+                    self.find_damage(span, &mut verified.problems).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(vanished)
     }
 
     async fn verify_span(&self, span: Span<'_>, verified: &mut Verified) -> Result<(), Error> {

@@ -1,11 +1,14 @@
 //! Archivers with their own clocks at one location, which is a catalog in memory.
 
+use std::collections::BTreeMap;
+
 use fastrand::Rng;
 use store::Lineage;
 
 use super::*;
+use crate::catalog::Span;
 use crate::examples::HOUR;
-use crate::name::{Chunk, Part};
+use crate::name::{Chunk, Label, Manifest, Name, Part};
 use crate::prune::Plan;
 
 const YEAR: i64 = 365 * 24 * HOUR;
@@ -24,9 +27,11 @@ struct Site {
     /// Without a lineage, nothing can be proven.
     is_etcd: bool,
     is_full: bool,
-    /// The earlier archivers had another place, or still run.
+    /// Each new archiver has a place of its own.
     is_elsewhere: bool,
     boot: u64,
+    place: u64,
+    is_ambiguous: bool,
 }
 
 struct Archiver {
@@ -44,7 +49,9 @@ impl Site {
         let id = TimelineId { cluster: 1, name: format!("{:020}-{}", self.time(offset).0, self.owners.len()) };
         self.owners.insert(id.clone(), cluster);
         let lineage = self.lineage(cluster).map(|it| it.to_string()).unwrap_or_default();
-        let record = Record { heartbeat: HOUR as u64, lineage, boot: self.boot, ..Record::default() };
+        self.place += u64::from(self.is_elsewhere);
+        let record =
+            Record { heartbeat: HOUR as u64, lineage, boot: self.boot, place: self.place, ..Record::default() };
         let mut archiver = Archiver { id, cluster, given, offset, record, chunks: 0 };
         self.review(&mut archiver);
         archiver
@@ -85,15 +92,18 @@ impl Site {
             now,
             given: archiver.given,
             has_writes,
-            is_restart: &|_| !self.is_elsewhere,
+            is_ambiguous: self.is_ambiguous,
+            is_running: &|_| false,
             is_full: self.is_full,
         };
-        // As at a real location, the records of continued timelines are not read.
-        let (mut read, heads) = (self.catalog.clone(), self.catalog.heads());
-        read.timelines
-            .values_mut()
-            .filter(|it| heads.iter().all(|head| head.id != it.id))
-            .for_each(|it| it.record = None);
+        // As at a real location, the records of included timelines are not read.
+        let (mut read, mut later) = (self.catalog.clone(), Vec::<&Timeline>::new());
+        for timeline in read.timelines.values_mut().rev() {
+            if later.iter().any(|it| it.includes(timeline)) {
+                timeline.record = None;
+            }
+            later.push(timeline);
+        }
         let expiry = observer.review(&mut read, &mut archiver.record);
         self.catalog.assume(&archiver.id, now, &archiver.record);
         self.catalog.timelines.retain(|id, _| expiry.0.get(id) != Some(&Expired::All));
@@ -323,7 +333,7 @@ fn an_unchanged_retention_reaches_across_reboots() {
 }
 
 #[test]
-fn of_three_archivers_a_changed_flag_applies_to_the_one_that_keeps_least() {
+fn of_three_archivers_in_one_place_each_timeline_keeps_its_recorded_period() {
     let mut site = Site::default();
     let archivers = [Some(Retain::Forever), hours(100), hours(50)].map(|given| site.start(1, given, 0));
     let (ids, mut archivers) = (archivers.each_ref().map(|it| it.id.clone()), Vec::from(archivers));
@@ -333,5 +343,83 @@ fn of_three_archivers_a_changed_flag_applies_to_the_one_that_keeps_least() {
         site.stop(archivers.remove(0));
     }
     site.session(1, hours(2), 0, 10);
+    assert_eq!(ids.each_ref().map(|id| site.catalog.timelines.contains_key(id)), [true; 3]);
+    site.session(1, hours(2), 0, 41);
     assert_eq!(ids.map(|id| site.catalog.timelines.contains_key(&id)), [true, true, false]);
+}
+
+#[test]
+fn after_a_shorter_period_in_a_new_pod_the_old_timelines_expire_at_their_own() {
+    let mut site = Site { is_elsewhere: true, ..Site::default() };
+    (0..2).for_each(|_| site.session(1, hours(30), 0, 8));
+
+    site.session(1, hours(2), 0, 15);
+    assert_eq!(site.oldest(1), 1);
+    site.session(1, hours(2), 0, 14);
+    assert_eq!(site.oldest(1), 13);
+    site.session(1, hours(2), 0, 4);
+    assert_eq!(site.catalog.timelines.len(), 1);
+}
+
+#[test]
+fn without_a_proof_only_the_newest_state_stays_and_nobody_is_asked() {
+    let mut site = Site { is_etcd: true, ..Site::default() };
+    site.session(1, hours(20), 0, 10);
+    let mut archiver = site.start(1, hours(20), 0);
+    site.run(50, &mut [&mut archiver]);
+    assert_eq!(site.oldest(1), 9);
+
+    let observer = Observer {
+        id: &archiver.id,
+        now: site.time(0),
+        given: archiver.given,
+        is_ambiguous: false,
+        has_writes: &|_| false,
+        is_running: &|_| false,
+        is_full: false,
+    };
+    assert!(observer.leftover(&site.catalog, &archiver.record).is_none());
+}
+
+#[test]
+fn an_ambiguous_period_shortens_and_removes_nothing_until_it_is_corrected() {
+    let mut site = Site::default();
+    site.session(1, hours(30), 0, 8);
+    site.is_ambiguous = true;
+    site.session(1, hours(2), 0, 50);
+    assert_eq!((site.oldest(1), site.catalog.heads().len()), (1, 2));
+
+    site.is_ambiguous = false;
+    site.session(1, hours(2), 0, 4);
+    assert_eq!(site.catalog.timelines.len(), 1);
+}
+
+#[test]
+fn with_a_new_pod_at_each_start_every_state_stays_for_its_period_and_then_goes() {
+    for seed in 0..30 {
+        let (mut random, mut site) = (Rng::with_seed(seed), Site { is_elsewhere: true, ..Site::default() });
+        let mut promises = Vec::new();
+        for _ in 0..12 {
+            let (period, first) = (random.choice([2, 9, 30]).unwrap(), site.hour + 1);
+            site.session(1, hours(period), random.choice([0, 0, YEAR, -YEAR]).unwrap(), random.i64(1..8));
+            promises.extend((first..=site.hour).map(|hour| (hour, hour + period as i64)));
+
+            for (hour, _) in promises.iter().filter(|(_, end)| *end >= site.hour) {
+                assert!(site.spans(1).any(|span| span.reaches(*hour)), "seed {seed}, hour {hour}");
+            }
+        }
+
+        site.session(1, hours(2), 0, 35);
+        assert_eq!(site.catalog.timelines.len(), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_restart_in_place_frees_space_beside_the_timeline_of_an_earlier_boot() {
+    let mut site = Site::default();
+    site.session(1, hours(100), 0, 4);
+
+    site.boot = 1;
+    [50, 100, 2].into_iter().for_each(|period| site.session(1, hours(period), 0, 4));
+    assert_eq!((site.oldest(1), site.catalog.timelines.len()), (1, 2));
 }

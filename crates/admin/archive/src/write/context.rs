@@ -12,6 +12,7 @@ use tokio::sync::{Notify, watch};
 use super::clock::Clock;
 use super::health::{Failures, Health, Source};
 use super::metrics::Metrics;
+use crate::messages::KvHash;
 use crate::name::{Name, TimelineId};
 use crate::{Error, Location, Recipients, Retain, Time};
 
@@ -29,6 +30,8 @@ pub struct Settings {
     pub snapshot_interval: Duration,
     /// How far back all states stay restorable. With `None`, the archive keeps the retention that it has recorded.
     pub retain: Option<Retain>,
+    /// Why the retention may not be what the operator means. Nothing expires then.
+    pub ambiguity: Option<String>,
     /// The keys for which objects are encrypted.
     pub recipients: Recipients,
     /// Whether unencrypted objects may be added to encrypted ones.
@@ -110,6 +113,8 @@ pub struct Position {
     /// The time up to which all writes are stored.
     pub confirmed: Time,
     pub is_uploading_snapshot: bool,
+    /// The last recorded hash of all keys.
+    pub hash: Option<KvHash>,
 }
 
 pub struct Context {

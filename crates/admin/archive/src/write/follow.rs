@@ -136,7 +136,8 @@ struct Follower<'a> {
     hash: Step<KvHash>,
     snapshot: Step<(Request, i64, Image)>,
     snapshot_began: Instant,
-    /// Whether the hash before a stop was requested.
+    /// Whether the hash before a stop was requested. The timeline ends at its revision, so that the next archiver can
+    /// compare the two.
     has_last_hash: bool,
     /// When the archiver was told to stop.
     closing: Option<(Instant, Time)>,
@@ -210,7 +211,7 @@ pub async fn follow(
     loop {
         let cut_by = follower.cut_by;
         let handled = tokio::select! {
-            response = stream.recv(), if cut_by.is_none() => follower.receive(response),
+            response = stream.recv(), if cut_by.is_none() && !follower.has_last_hash => follower.receive(response),
             Some(done) = follower.calls.next() => follower.finish(done),
             _ = ticks.tick() => follower.tick(),
             _ = cuts.tick(), if cut_by.is_none() => follower.prepare_cut(),
@@ -325,7 +326,8 @@ impl<'a> Follower<'a> {
         let revision = self.recording.recorder.position().revision;
         self.recording.schedule.begin_hash(began, revision, &self.context.settings);
         self.hash = Step::Asked;
-        self.calls.push(async move { Done::Hash(began, client.hash_kv(0).await) }.boxed());
+        let wanted = if self.has_last_hash { revision } else { 0 };
+        self.calls.push(async move { Done::Hash(began, client.hash_kv(wanted).await) }.boxed());
     }
 
     fn finish(&mut self, done: Done) -> Result<(), End> {
@@ -429,7 +431,10 @@ impl<'a> Follower<'a> {
         if let Some((request, sequence, image)) = self.snapshot.take_if(|it| it.2.revision <= position.revision) {
             self.recording.add_snapshot(request, sequence, image).map_err(End::Broken)?;
         }
-        self.recording.recorder.header.hashes.extend(self.hash.take_if(|hash| hash.revision <= position.revision));
+        if let Some(hash) = self.hash.take_if(|hash| hash.revision <= position.revision) {
+            self.recording.recorder.header.hashes.push(hash);
+            self.context.position().hash = Some(hash);
+        }
         while !self.recording.leases.is_idle()
             && let Some(id) = self.recording.leases.next(Instant::now())
         {

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::context::{Context, Event};
 use super::health::{Health, Source};
+use crate::Retain;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A change between restorable and not, or between failing and not, is reported sooner.
@@ -31,8 +32,10 @@ pub async fn to_cluster<T>(client: &Client, context: &Context) -> T {
         if !has_begun || last.is_some_and(|(at, was)| was == state && at.elapsed() < REPORT_INTERVAL) {
             continue;
         }
+        let period = context.position().retain.and_then(Retain::period);
+        let retain_seconds = period.map_or(0, |period| period.as_secs().max(1));
         // etcd does not know the call. Other failures also affect the recording, which reports them.
-        let _ = client.report_backup(ReportBackupRequest { is_restorable, age_seconds, failure }).await;
+        let _ = client.report_backup(ReportBackupRequest { is_restorable, age_seconds, failure, retain_seconds }).await;
         last = Some((Instant::now(), state));
     }
 }

@@ -140,6 +140,7 @@ mod tests {
             interval: Duration::from_secs(3),
             snapshot_interval: HOUR * 6,
             retain: None,
+            ambiguity: None,
             recipients: crate::Recipients::default(),
             may_stop_encrypting: false,
             endpoints: Vec::new(),

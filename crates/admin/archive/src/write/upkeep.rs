@@ -19,10 +19,10 @@ use super::recording::HEARTBEAT_INTERVALS;
 use crate::catalog::{Catalog, Timeline};
 use crate::location::{Entry, Indexes};
 use crate::messages::{Header, KvHash};
-use crate::name::{BLOCK, Label, Name, TimelineId};
+use crate::name::{BLOCK, Label, Name, ROOT, TimelineId};
 use crate::record::Record;
-use crate::retention::Observer;
-use crate::{Error, Identities, Recipients, Retain, Time, prune};
+use crate::retention::{Expiry, Observer};
+use crate::{Error, Identities, Parent, Recipients, Retain, Time, prune};
 
 /// The longest time between passes.
 const PERIOD_MAX: Duration = Duration::from_secs(60 * 60);
@@ -109,7 +109,7 @@ impl Upkeep<'_> {
 
     async fn pass(&mut self, followed: &Followed, is_periodic: bool) -> Result<(), Error> {
         let (context, id, position) = (self.context, &followed.timeline, self.context.position().clone());
-        let mut catalog = outline(context, id, &position).await?;
+        let (mut catalog, unreadable) = outline(context, followed, &position).await?;
         let own = catalog.timelines.get(id).into_iter().flat_map(Timeline::objects).map(|(name, _)| name);
         let records: Vec<Name> = own.filter(|name| matches!(name.label, Label::Record(_))).collect();
         self.stored.take_if(|_| records.is_empty());
@@ -120,19 +120,23 @@ impl Upkeep<'_> {
             it.leads_to(followed.lineage.as_ref())
                 || self.compared.get(&(it.id.clone(), it.last_revision())) == Some(&true)
         };
-        let (given, is_full, place) = (context.settings.retain, position.is_full, self.record.place);
-        let is_restart = |it: &Record| it.place == place && (it.heartbeat == 0 || !is_other_process(it.pid));
-        let observer =
-            Observer { id, now: context.now(), given, has_writes: &has_writes, is_restart: &is_restart, is_full };
+        let observer = Observer {
+            id,
+            now: context.now(),
+            given: context.settings.retain,
+            is_ambiguous: context.settings.ambiguity.is_some(),
+            has_writes: &has_writes,
+            is_running: &|it| it.heartbeat > 0 && is_other_process(it.pid),
+            is_full: position.is_full,
+        };
         let expiry = observer.review(&mut catalog, &mut self.record);
-        self.question = question(&observer, &catalog, &self.record);
+        self.question =
+            context.settings.ambiguity.clone().or_else(|| question(&observer, &catalog, &self.record)).or(unreadable);
         if context.position().retain.replace(self.record.retain()).is_none() {
             context.report(Event::Retaining { retain: self.record.retain() });
         }
-        for head in catalog
-            .heads()
-            .into_iter()
-            .filter(|it| it.id != *id && (!has_writes(it) || it.retain() > self.record.retain()))
+        for head in
+            catalog.heads_beside(id).into_iter().filter(|it| !has_writes(it) || it.retain() > self.record.retain())
         {
             if self.reported.insert(head.id.clone()) {
                 context.report(Event::OtherHistory { timeline: head.id.name.clone(), retain: head.retain() });
@@ -149,26 +153,12 @@ impl Upkeep<'_> {
             return stored;
         }
 
-        if catalog.timelines.values().flat_map(Timeline::objects).any(|(name, _)| expiry.covers(&name)) {
-            let directory = TimelineId::parent(id.cluster);
-            let expired = Catalog::list(&context.location, &directory, Indexes::Used, &|it| expiry.covers(it)).await?;
-            context.report(Event::Expired { objects: prune::delete(&context.location, &expired, &expiry).await? });
-        }
+        let removed = remove(context, &catalog, &expiry, &directory(followed)).await;
         // A reader may just have listed the record before the newest. An archive that is kept for ever needs no permission
         // to delete, and these objects are small.
         drop(context.location.delete(&records[..records.len().saturating_sub(2)]).await);
-        stored?;
-        for timeline in catalog.timelines.values() {
-            let is_kept = |name: &Name| matches!(name.label, Label::Manifest(_)) && !expiry.covers(name);
-            let kept: Vec<i64> =
-                timeline.objects().filter(|it| is_kept(&it.0)).filter_map(|it| it.0.label.sequence()).collect();
-            for block in kept.first().map_or(0, |first| first / BLOCK + 1)..kept.last().map_or(0, |last| last / BLOCK) {
-                if !timeline.indexes.iter().any(|index| index.label == block) {
-                    context.location.write_index(&timeline.id, block).await?;
-                }
-            }
-        }
-        Ok(())
+        let indexed = write_indexes(context, &catalog, &expiry).await;
+        removed.and(stored).and(indexed)
     }
 
     /// Puts the cluster's history into the record. Its position changes with each write, and is no reason for a new one.
@@ -178,6 +168,13 @@ impl Upkeep<'_> {
             && !self.record.lineage.parse().is_ok_and(|recorded| lineage.has_marks_of(&recorded))
         {
             self.record.lineage = lineage.to_string();
+        }
+
+        let recipients = &self.context.settings.recipients;
+        if let Some(hash) =
+            self.context.position().hash.filter(|_| followed.lineage.is_none() && !recipients.is_empty())
+        {
+            self.record.digest = recipients.digest(&followed.timeline, hash);
         }
     }
 
@@ -195,10 +192,11 @@ impl Upkeep<'_> {
     /// etcd and older archives have no lineage. But an archiver that is stopped records the hash of all keys, and only a
     /// cluster that has all its writes has the same. It can be compared until the next compaction.
     async fn compare_hashes(&mut self, catalog: &Catalog, followed: &Followed) -> Result<(), Error> {
-        for head in catalog.heads().into_iter().rev().filter(|head| head.id != followed.timeline) {
+        for head in catalog.heads_beside(&followed.timeline).into_iter().rev() {
             let key = (head.id.clone(), head.last_revision());
             let relation = head.lineage().zip(followed.lineage.as_ref()).map(|(one, two)| one.relation(two));
-            let is_readable = head.chunks.last().is_some_and(|chunk| !chunk.suffix.is_encrypted);
+            let has_digest = head.record.as_ref().is_some_and(|it| it.digest != 0);
+            let is_readable = has_digest || head.chunks.last().is_some_and(|chunk| !chunk.suffix.is_encrypted);
             let is_open = relation.is_none_or(|it| it == store::Relation::Unknown) && !self.compared.contains_key(&key);
             if is_readable && is_open && key.1 > 1 && self.compared.len() < HASHES_MAX {
                 self.compared.insert(key, has_same_hash(self.context, head, &followed.client).await?);
@@ -206,6 +204,29 @@ impl Upkeep<'_> {
         }
         Ok(())
     }
+}
+
+/// Deletes what has expired below a directory.
+async fn remove(context: &Context, outline: &Catalog, expiry: &Expiry, directory: &str) -> Result<(), Error> {
+    if outline.timelines.values().flat_map(Timeline::objects).any(|(name, _)| expiry.covers(&name)) {
+        let expired = Catalog::list(&context.location, directory, Indexes::Used, &|it| expiry.covers(it)).await?;
+        context.report(Event::Expired { objects: prune::delete(&context.location, &expired, expiry).await? });
+    }
+    Ok(())
+}
+
+async fn write_indexes(context: &Context, catalog: &Catalog, expiry: &Expiry) -> Result<(), Error> {
+    for timeline in catalog.timelines.values() {
+        let is_kept = |name: &Name| matches!(name.label, Label::Manifest(_)) && !expiry.covers(name);
+        let kept: Vec<i64> =
+            timeline.objects().filter(|it| is_kept(&it.0)).filter_map(|it| it.0.label.sequence()).collect();
+        for block in kept.first().map_or(0, |first| first / BLOCK + 1)..kept.last().map_or(0, |last| last / BLOCK) {
+            if !timeline.indexes.iter().any(|index| index.label == block) {
+                context.location.write_index(&timeline.id, block).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// What only the operator can decide, although nothing fails.
@@ -218,8 +239,11 @@ fn question(observer: &Observer<'_>, catalog: &Catalog, record: &Record) -> Opti
     let is_lost = |it: &&Timeline| {
         it.has_other_origin(lineage.as_ref()) && it.active().0 <= record.since && it.last_revision() > floor
     };
-    if let Some(lost) =
-        catalog.heads().into_iter().find(is_lost).filter(|_| observer.now.since(Time(record.since)) < DAY)
+    if let Some(lost) = catalog
+        .heads_beside(observer.id)
+        .into_iter()
+        .find(is_lost)
+        .filter(|_| observer.now.since(Time(record.since)) < DAY)
     {
         return Some(format!(
             "this cluster has begun anew, and lacks an earlier history of its id, up to revision {}. If that is a mistake, \
@@ -230,12 +254,13 @@ fn question(observer: &Observer<'_>, catalog: &Catalog, record: &Record) -> Opti
     } else if retain == Retain::Unknown {
         return Some("the archive has no recorded retention: give --retain once, such as --retain=7d".to_owned());
     }
-    let flags = match observer.leftover(catalog, record)? {
-        Timeline { record: None, id, .. } => format!(" --timeline {:x} --retain {retain}", id.cluster),
-        _ => String::new(),
+    let timeline = match observer.leftover(catalog, record)? {
+        Timeline { record: None, id, .. } => format!("{:x}", id.cluster),
+        Timeline { id, .. } => id.name.clone(),
     };
     Some(format!(
-        "expired histories remain, because they may be of another cluster: run `etcdutl archive prune LOCATION{flags}`"
+        "old histories remain, because they have no recorded retention: run `etcdutl archive prune LOCATION --timeline \
+         {timeline} --retain {retain}`"
     ))
 }
 
@@ -255,22 +280,27 @@ fn is_other_process(pid: u32) -> bool {
 }
 
 async fn has_same_hash(
-    Context { location, .. }: &Context,
+    Context { location, settings, .. }: &Context,
     timeline: &Timeline,
     client: &Client,
 ) -> Result<bool, Error> {
     let revision = timeline.last_revision();
+    let current = async || {
+        let response = client.hash_kv(revision).await.ok()?;
+        Some(KvHash { revision, compacted: response.compact_revision, hash: response.hash })
+    };
+    if let Some(record) = timeline.record.as_ref().filter(|it| it.digest != 0) {
+        return Ok(current().await.is_some_and(|hash| settings.recipients.digest(&timeline.id, hash) == record.digest));
+    }
+
     let is_last = |name: &Name| matches!(name.label, Label::Chunk(chunk) if chunk.revision == revision);
     let last = Catalog::list(location, &timeline.id.to_string(), Indexes::Used, &is_last).await?;
     let names: Vec<_> = last.timelines.values().flat_map(Timeline::objects).take(HASH_CHUNKS_MAX).collect();
     for (name, _) in names {
         let content = location.get(&name).await.and_then(|object| Identities::default().open(&name, &object));
         let Ok(Ok(header)) = content.map(Header::decode) else { break };
-        if let Some(KvHash { compacted, hash, .. }) = header.hashes.into_iter().rfind(|it| it.revision == revision) {
-            return Ok(client
-                .hash_kv(revision)
-                .await
-                .is_ok_and(|it| (it.compact_revision, it.hash) == (compacted, hash)));
+        if let Some(recorded) = header.hashes.into_iter().rfind(|it| it.revision == revision) {
+            return Ok(current().await == Some(recorded));
         }
     }
     Ok(false)
@@ -284,9 +314,20 @@ fn is_whole(catalog: &Catalog, manifest: &Name, chunks: i64) -> bool {
     span.is_some_and(|span| span.snapshot().sequence + span.chunks.len() as i64 >= chunks)
 }
 
-/// The objects of a cluster. To bound the memory, it has only the first and the last chunk of each timeline, and those
-/// of the archiver's newest state.
-async fn outline(context: &Context, own: &TimelineId, position: &Position) -> Result<Catalog, Error> {
+/// The directory that has a cluster, and those from which it was restored.
+fn directory(followed: &Followed) -> String {
+    Parent::of(&followed.restore_token)
+        .map_or_else(|| TimelineId::parent(followed.timeline.cluster), |_| ROOT.to_owned())
+}
+
+/// The objects of these clusters, and why one of the records cannot be read. To bound the memory, it has only the first
+/// and the last chunk of each timeline, and those of the archiver's newest state.
+async fn outline(
+    context: &Context,
+    followed: &Followed,
+    position: &Position,
+) -> Result<(Catalog, Option<String>), Error> {
+    let own = &followed.timeline;
     let newest = position.manifest.as_ref().and_then(|manifest| manifest.label.sequence()).unwrap_or(0);
     let (mut catalog, mut ends) = (Catalog::default(), BTreeMap::<TimelineId, [Name; 2]>::new());
     let mut add = |entry| {
@@ -303,9 +344,15 @@ async fn outline(context: &Context, own: &TimelineId, position: &Position) -> Re
             _ => catalog.add(name, bytes),
         }
     };
-    context.location.list(&TimelineId::parent(own.cluster), Indexes::Used, &mut add).await?;
+    context.location.list(&directory(followed), Indexes::Used, &mut add).await?;
     ends.into_values().flatten().for_each(|name| catalog.add(name, 0));
     catalog.sort();
-    catalog.read_records(&context.location).await?;
-    Ok(catalog)
+    let mut unreadable = catalog.read_records(&context.location).await?;
+
+    // The own record may not be stored yet.
+    let founder = catalog.founder(Parent::of(&followed.restore_token).map_or(own.cluster, |it| it.founder));
+    let mut clusters: BTreeSet<u64> = catalog.timelines.keys().map(|id| id.cluster).collect();
+    clusters.retain(|cluster| *cluster == own.cluster || catalog.founder(*cluster) == founder);
+    catalog.timelines.retain(|id, _| clusters.contains(&id.cluster));
+    Ok((catalog, unreadable.pop().map(|problem| format!("{problem}, so its timeline does not expire"))))
 }

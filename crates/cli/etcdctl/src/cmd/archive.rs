@@ -1,16 +1,20 @@
 //! `archive run`: continuous backup. The crate `archive` does the work, and this file logs it.
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
 use archive::write::{Event, Health, Settings};
-use archive::{Location, Recipients};
+use archive::{Location, Recipients, Retain};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, PARENT_PID_VARIABLE, RETAIN, TEMP_DIR, given, period};
+use cmdline::archive_flags::{
+    self, AMBIGUITY_VARIABLE, CLOUD_CREDENTIALS, PARENT_PID_VARIABLE, RECIPIENT, RETAIN, TEMP_DIR, given, period,
+};
 use cmdline::cancellation::Cancellation;
+use cmdline::cli::{self, Parsed, Program};
 use cmdline::fail::{Exit, Failure, Result};
-use cmdline::flag::{Flag, Kind};
+use cmdline::flag::Flag;
 use cmdline::log;
 use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
@@ -25,7 +29,6 @@ use crate::global::Session;
 const INTERVAL: Flag = Flag::text("interval", "3s", "The longest time for which a change waits before its upload");
 const SNAPSHOT_INTERVAL: Flag =
     Flag::text("snapshot-interval", "6h", "The time between snapshots of a cluster that changes");
-const RECIPIENT: Flag = Flag::new("recipient", Kind::Texts, "", "Encrypt for these public keys of age (age1...)");
 const RECIPIENTS_FILE: Flag = Flag::text("recipients-file", "", "Encrypt for the public keys in this file");
 const UNENCRYPTED: Flag =
     Flag::switch("unencrypted", "Go on without encryption at a location that has encrypted objects");
@@ -73,6 +76,15 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         .inspect_err(|failure| tell_member(&Health::Blocked(failure.text.clone().unwrap_or_default())))
 }
 
+/// Tells a member why its `--archive-args` cannot be parsed.
+pub fn report_usage_error(program: &Program, line: &[OsString]) {
+    if std::env::var_os(PARENT_PID_VARIABLE).is_some()
+        && let Parsed::UsageError(_, text) = cli::parse(program, line)
+    {
+        tell_member(&Health::Blocked(format!("--archive-args is invalid: {text}")));
+    }
+}
+
 /// A member that has exited cannot read this. Its archiver must still store the last changes.
 fn tell_member(health: &Health) {
     if std::env::var_os(PARENT_PID_VARIABLE).is_some() {
@@ -87,12 +99,12 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("--interval must be between 10ms and 1h"));
     }
     let snapshot_interval = period(&SNAPSHOT_INTERVAL, matches)?;
-    let retain = archive_flags::retain(matches)?;
-    let keys = RECIPIENT.list(matches);
-    // An unset variable must not turn encryption off.
-    if keys.is_empty() && RECIPIENT.is_given(matches) {
-        return Err(Failure::arguments("--recipient is empty: give a public key of age, or omit the flag"));
+    if let Some(text) = archive_flags::ambiguity(&SNAPSHOT_INTERVAL, matches) {
+        log::line("warn", &format!("{text}. It counts as minutes"), &[]);
     }
+
+    let (retain, ambiguity) = retention(matches)?;
+    let keys = archive_flags::recipients(matches)?;
     let recipients = Recipients::new(keys, given(&RECIPIENTS_FILE, matches).as_deref().map(Path::new))?;
     let session = Session::without_login(matches, &[]).await?;
     let (temp_dir, request_timeout) = (archive_flags::temp_dir(matches), session.command_timeout);
@@ -109,6 +121,7 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
         interval,
         snapshot_interval,
         retain,
+        ambiguity,
         recipients,
         may_stop_encrypting,
         temp_dir,
@@ -125,6 +138,16 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
     let progress = Mutex::new(None);
     let report = move |event| report(event, &started, &mut progress.lock());
     Ok(archive::write::run(&session.client, location, settings, listener, report, stop).await?)
+}
+
+/// The retention, and why it is in doubt. A refusal would leave a member without a backup.
+fn retention(matches: &ArgMatches) -> Result<(Option<Retain>, Option<String>)> {
+    let (retain, doubt) = match archive_flags::longest_retain(matches) {
+        Ok(retain) => (retain, archive_flags::ambiguity(&RETAIN, matches).or(std::env::var(AMBIGUITY_VARIABLE).ok())),
+        Err(failure) if std::env::var_os(PARENT_PID_VARIABLE).is_some() => (None, failure.text),
+        Err(failure) => return Err(failure),
+    };
+    Ok((retain, doubt.map(|text| format!("{text}. Nothing expires until then"))))
 }
 
 async fn listen(given: &str) -> Result<TcpListener> {

@@ -1,10 +1,13 @@
 //! Archivers that keep failing, and archives that are at risk.
 
-use proto::quoratepb::finding::Severity::{self, Warning};
+use proto::quoratepb::finding::Severity::{self, Note, Warning};
 use proto::quoratepb::{Archiver, Finding, MemberSurvey};
 
 use super::cluster::{Cluster, finding};
-use crate::words::list;
+use crate::words::{duration, list};
+
+/// A shorter retention is questioned, because a mistake is often noticed only on the next day.
+pub const RETAIN_SECONDS_MIN: u64 = 24 * 60 * 60;
 
 /// A failure is reported even while another archiver works, because that one may be lost next.
 pub(super) fn archivers(cluster: &Cluster<'_>) -> Vec<Finding> {
@@ -25,6 +28,17 @@ pub(super) fn archivers(cluster: &Cluster<'_>) -> Vec<Finding> {
         .collect()
 }
 
+pub(super) fn short_retention(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let periods = cluster.observed().filter_map(|(_, it)| Some(it.archiver.as_ref()?.reported_retain_seconds));
+    let Some(seconds) = periods.filter(|it| (1..RETAIN_SECONDS_MIN).contains(it)).min() else { return Vec::new() };
+
+    let summary = "the archive keeps less than a day".to_owned();
+    let evidence = format!("an archiver has a retention of {}", duration(seconds as f64));
+    let advice = "Unless you want that, raise --archive-retain or the archiver's --retain. The unit m means minutes, and mo \
+                  means months. Then check the archive";
+    vec![finding("short-retention", Note, summary, evidence, (advice, "etcdutl archive list LOCATION"))]
+}
+
 /// The rules of `--production`. Every member counts, because its turn to archive may come.
 pub(super) fn risks(
     survey: &[MemberSurvey],
@@ -37,8 +51,8 @@ pub(super) fn risks(
     };
     let unencrypted = names(|it| it.is_unencrypted).map(|names| {
         let evidence =
-            format!("--archive-args has no --recipient on {names}; whoever can read the archive can read all keys");
-        let advice = "Add --recipient with a public key of age to --archive-args, and restart one member at a time";
+            format!("the archiver has no recipient on {names}; whoever can read the archive can read all keys");
+        let advice = "Set --archive-recipient to a public key of age, and restart one member at a time";
         report("unencrypted-archive", Warning, "the archive is not encrypted", evidence, advice)
     });
     let local = names(|it| it.is_on_data_disk).map(|names| {

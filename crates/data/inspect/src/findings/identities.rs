@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use proto::quoratepb::finding::Severity::{Critical, Warning};
-use proto::quoratepb::{ClientCertificate, Finding, Identities, MemberSurvey};
+use proto::quoratepb::finding::Severity::{Critical, Note, Warning};
+use proto::quoratepb::{ClientCertificate, Finding, Identities, MemberSurvey, Observation};
 use syntax::shell_word;
 
 use super::cluster::{Cluster, finding};
@@ -12,6 +12,9 @@ use crate::words::{duration, list};
 
 /// Only this many users get a finding. Their certificates expire first.
 const CLIENTS_MAX: usize = 20;
+
+/// The clients that refuse a certificate which a host has issued itself. BoringSSL has no constraints on addresses.
+pub const BORING_CLIENTS: &str = "clients with BoringSSL, such as gRPC for Python, Ruby, PHP and C++";
 
 /// What a member has told about the holders of certificates.
 pub fn identities_of(member: &MemberSurvey) -> Option<&Identities> {
@@ -66,7 +69,14 @@ pub(super) fn client_certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
             if it.user.is_empty() { "a client".to_owned() } else { format!("the user {}", it.user.escape_debug()) };
         let connection = if it.is_open { "an open connection" } else { "an earlier connection" };
         let evidence = format!("that of {connection} has the serial number {}, and {when}", it.serial);
+        let mut trusted = cluster.observed().flat_map(|(_, it)| &it.certificates);
+        let ends_with_authority =
+            trusted.any(|ca| ca.source.ends_with("client-ca.pem") && ca.not_after <= it.not_after);
         let next = match it.is_generated {
+            true if ends_with_authority => (
+                "It ends with its authority, so a renewal cannot help. Replace the authority",
+                "etcdutl cluster rotate",
+            ),
             true => (
                 "Run this, with --cert-lifetime if that is a month or less. Give the client its new files, and let it connect again",
                 "etcdutl cluster renew",
@@ -91,6 +101,23 @@ pub(super) fn missing_names(cluster: &Cluster<'_>) -> Vec<Finding> {
         Some(finding("certificate", Warning, summary, evidence, (advice, &command)))
     };
     cluster.members.iter().filter_map(of).collect()
+}
+
+pub(super) fn name_constraints(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let renews_both_ports = |observation: &Observation| {
+        let renewed = observation.certificates.iter().filter(|it| it.renewal_due > 0);
+        renewed.map(|it| &it.source).collect::<BTreeSet<_>>().len() > 1
+    };
+    let hosts = cluster.observed().filter(|(member, _)| identities_of(member).is_some_and(|it| !it.host.is_empty()));
+    let names: Vec<&str> = hosts.filter(|(_, it)| renews_both_ports(it)).map(|(it, _)| it.name.as_str()).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+
+    let summary = format!("{BORING_CLIENTS}, cannot connect");
+    let evidence = format!("the certificates of {} renew themselves, which needs name constraints", list(&names));
+    let advice = "If you have such clients, run this, and give each host its files. No restart is needed";
+    vec![finding("name-constraints", Note, summary, evidence, (advice, "etcdutl cluster renew --plain-certs"))]
 }
 
 pub(super) fn unrevoked_hosts(cluster: &Cluster<'_>) -> Vec<Finding> {

@@ -13,7 +13,7 @@ mod yaml;
 
 use super::table::{FILE_ONLY, FLAGS, Flag, keys};
 use super::value::{Kind, Value};
-use super::{Values, hint};
+use super::{Values, arguments, hint};
 use crate::value_error::ValueError;
 pub use read::{Read, read};
 use std::collections::BTreeMap;
@@ -88,11 +88,18 @@ impl Settings {
                 *winner = number;
             }
         }
+
+        let mut replaced = Vec::new();
         for (number, entry) in entries.iter().enumerate() {
             let key = format!("{section}{}", entry.key);
             let winner = winners[&entry.key.to_ascii_lowercase()];
             if winner != number {
                 let advice = format!("the value in line {} is used", entries[winner].line);
+                if let Some(flag) =
+                    FLAGS.iter().find(|it| it.kind == Kind::Arguments && it.name.eq_ignore_ascii_case(&key))
+                {
+                    replaced.extend(value(flag, &entry.node).ok().flatten().map(|value| (flag, value)));
+                }
                 self.warn("duplicate key in the configuration file", entry.line, &key, &advice);
                 continue;
             }
@@ -116,6 +123,10 @@ impl Settings {
                     self.warn_unknown(&key, entry);
                 }
             }
+        }
+
+        for (flag, earlier) in replaced.into_iter().rev() {
+            self.values.given.insert(flag.name, flag.kind.merge(earlier, self.values.get(flag.name)));
         }
         Ok(())
     }
@@ -186,6 +197,8 @@ fn section_hint(section: &str) -> String {
 /// Converts a node to the flag's value. `None` selects the default.
 fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
     let text = match &node.value {
+        // A template with an unset variable must not turn encryption off.
+        Tree::Scalar { text, .. } if scalar::is_null(text) && flag.name == "archive-recipient" => "",
         Tree::Scalar { text, is_quoted: false } if scalar::is_null(text) => return Ok(None),
         Tree::Scalar { text, .. } => text.as_str(),
         Tree::List(nodes) => return list(flag, nodes).map(Some),
@@ -212,7 +225,7 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
         }
         Kind::Bool => scalar::boolean(text).map_or_else(|| flag.kind.parse(text), |value| Ok(Value::Bool(value))),
         Kind::Int | Kind::Uint | Kind::Uint32 => flag.kind.parse(&number()),
-        Kind::Duration => match scalar::integer(text) {
+        Kind::Duration | Kind::Period => match scalar::integer(text) {
             Some(nanoseconds) => i64::try_from(nanoseconds).map(Value::Duration).map_err(|_| Invalid::Range.into()),
             None => flag.kind.parse(text),
         },
@@ -223,7 +236,7 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
 
 /// Converts a YAML list, for a flag that accepts comma-separated values.
 fn list(flag: &Flag, nodes: &[std::rc::Rc<Node>]) -> Result<Value, String> {
-    if !matches!(flag.kind, Kind::List | Kind::Urls | Kind::Origins | Kind::Gates) {
+    if !matches!(flag.kind, Kind::List | Kind::Arguments | Kind::Urls | Kind::Origins | Kind::Gates) {
         return Err("it takes one value, not a list".to_owned());
     }
     let word = |node: &std::rc::Rc<Node>| match &node.value {
@@ -233,6 +246,7 @@ fn list(flag: &Flag, nodes: &[std::rc::Rc<Node>]) -> Result<Value, String> {
     let words = nodes.iter().map(word).collect::<Result<Vec<String>, String>>()?;
     match flag.kind {
         Kind::List => Ok(Value::List(words)),
+        Kind::Arguments => Ok(Value::List(arguments::split(words.iter().map(String::as_str)))),
         kind => kind.parse(&words.join(",")).map_err(|reason| format!("invalid value: {reason}")),
     }
 }

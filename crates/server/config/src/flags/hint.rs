@@ -37,6 +37,9 @@ pub(crate) fn unknown_key(key: &str) -> String {
     if REMOVED.contains(&typed.as_str()) {
         return format!("this setting {}", removed(&typed));
     }
+    if typed == "archive-retention" {
+        return "did you mean archive-retain?".to_owned();
+    }
     let name = typed.rsplit('.').next().unwrap_or_default();
     // Detects a flag name whose key in the file differs, and a key in the wrong section.
     let moved = |flag: &&Flag| flag.name == name || keys(flag).any(|known| known.rsplit('.').next() == Some(name));
@@ -88,11 +91,12 @@ pub(crate) fn in_file(flag: &Flag) -> String {
 
 fn takes(kind: Kind) -> &'static str {
     match kind {
-        Kind::Text | Kind::OneOf(_) | Kind::SomeOf(_) | Kind::Level | Kind::List => "",
+        Kind::Text | Kind::OneOf(_) | Kind::SomeOf(_) | Kind::Level | Kind::List | Kind::Arguments => "",
         Kind::Gates => " takes names of gates with true or false, such as LeaseCheckpoint=true",
         Kind::Bool => " takes true or false",
         Kind::Int => " takes a whole number",
         Kind::Uint | Kind::Uint32 => " takes a whole number without a sign or unit",
+        Kind::Period => " takes a time with its unit, such as 12h, 90d, 6mo or 1y",
         Kind::Duration => " takes a time with its unit, such as 500ms, 10s or 1h30m",
         Kind::Urls | Kind::Origins => " takes URLs such as http://10.0.0.1:2379, with commas between them",
     }

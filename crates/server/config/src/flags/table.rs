@@ -2,7 +2,9 @@
 
 use super::value::{Kind, Value};
 use Group::{Auth, Clustering, Features, Logging, Member, Monitoring, Security, Tracing, Unsafe};
-use Kind::{Bool, Duration, Gates, Int, Level, List, OneOf, Origins, SomeOf, Text, Uint, Uint32, Urls};
+use Kind::{
+    Arguments, Bool, Duration, Gates, Int, Level, List, OneOf, Origins, Period, SomeOf, Text, Uint, Uint32, Urls,
+};
 
 /// One flag.
 #[derive(Debug)]
@@ -321,7 +323,7 @@ pub const FLAGS: &[Flag] = &[
     works(Security, "peer-skip-client-san-verification", Bool, "false", "Skip verification of SAN field in client certificate for peer connections.")
         .alias(&["experimental-peer-skip-client-san-verification"]).key("peer-transport-security.skip-client-san-verification"),
     works(Security, "self-signed-cert-validity", Uint, "1", "The validity period (in years) of certificates generated for --auto-tls and --peer-auto-tls."),
-    works(Security, "issued-cert-lifetime", Duration, "8760h", "The validity period of certificates from --issuer-file and --peer-issuer-file. They are renewed after half of it."),
+    works(Security, "issued-cert-lifetime", Period, "8760h", "The validity period of certificates from --issuer-file and --peer-issuer-file. They are renewed after half of it."),
     works(Security, "cipher-suites", List, "", "Comma-separated list of supported TLS cipher suites between client/server and peers."),
     works(Security, "tls-min-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "TLS1.2", "Minimum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3."),
     works(Security, "tls-max-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "", "Maximum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3 (empty: the newest)."),
@@ -388,7 +390,9 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "torn-tail-timeout", Duration, "30s", "How long a member whose last write was torn by a crash waits for its peers to show that no acknowledged write is lost."),
     works(Features, "removal-delay", Duration, "0s", "When this member is asked to remove itself, it first serves for this long while /readyz fails, so that load balancers drop it. The request needs a longer timeout."),
     works(Features, "archive-location", Text, "", "Back up continuously to this directory or bucket (s3://, gs:// or az://). One member at a time runs 'etcdctl archive run'; give all the same value."),
-    works(Features, "archive-args", List, "", "Comma-separated list of further arguments of 'etcdctl archive run', such as --retain=30d."),
+    works(Features, "archive-retain", Text, "", "How far back every state in --archive-location stays restorable, such as 30d, 6mo or forever (default: as recorded, or 7d for a new archive)."),
+    works(Features, "archive-recipient", List, "", "Comma-separated list of the public keys of age (age1...) for which the archive is encrypted."),
+    works(Features, "archive-args", Arguments, "", "Comma-separated list of further arguments of 'etcdctl archive run', such as --interval=1s."),
     works(Features, "archive-exclusive", Bool, "false", "No other cluster uses --archive-location, so refuse to begin an empty cluster if it has any data or cannot be read."),
     works(Features, "initial-restore-from", Text, "", "Begin a new cluster with the data of this archive or snapshot file, once. All members need it, and also an unused --archive-location, --strict-first-start, --auto-rejoin and --auto-promote-learners."),
     works(Features, "initial-restore-time", Text, "", "The time of the state for --initial-restore-from (default: the newest state)."),

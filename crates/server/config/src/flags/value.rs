@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::arguments;
 use crate::gates;
 use crate::value_error::ValueError;
 use syntax::go::Duration;
@@ -24,12 +25,16 @@ pub enum Kind {
     Uint32,
     /// A Go duration such as `1h30m`, `100ms`, `0`.
     Duration,
+    /// The same, or a whole number with the unit `d`, `w`, `mo` (30 days) or `y` (365 days).
+    Period,
     /// Comma-separated URLs, sorted and deduplicated. An empty string selects the default.
     Urls,
     /// Like [`Kind::Urls`]. `*` or an empty string allows all origins.
     Origins,
     /// Comma-separated words.
     List,
+    /// Comma-separated arguments of the archiver.
+    Arguments,
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// Comma-separated words, each one of these.
@@ -89,6 +94,12 @@ impl Kind {
                 _ => Err(Invalid::Range.into()),
             },
             Kind::Duration => Ok(Value::Duration(Duration::parse(text).map_err(|_| ValueError::Syntax)?.0)),
+            Kind::Period => {
+                let hours = |(unit, days)| Some(i64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * days * 24);
+                let long: Option<i64> = [("d", 1_i64), ("w", 7), ("mo", 30), ("y", 365)].into_iter().find_map(hours);
+                Kind::Duration.parse(&long.map_or_else(|| text.to_owned(), |hours| format!("{hours}h")))
+            }
+            Kind::Arguments => Ok(Value::List(arguments::split(text.split(',').map(str::trim)))),
             Kind::Urls if text.is_empty() => Ok(Value::Urls(None)),
             Kind::Origins if matches!(text, "" | "*") => Ok(Value::Urls(None)),
             Kind::Urls | Kind::Origins => Ok(Value::Urls(Some(parse_list(text)?))),
@@ -111,11 +122,14 @@ impl Kind {
         }
     }
 
-    /// Combines the values of a repeated flag. The last one wins, except for feature gates.
+    /// Combines the values of a repeated flag. The last one wins, except for feature gates and arguments.
     pub fn merge(self, before: Value, value: Value) -> Value {
-        match self {
-            Kind::Gates => Value::Text(format!("{before},{value}")),
-            _ => value,
+        match (self, before, value) {
+            (Kind::Gates, before, value) => Value::Text(format!("{before},{value}")),
+            (Kind::Arguments, Value::List(before), Value::List(words)) => {
+                Value::List([before, vec![arguments::SEPARATOR], words].concat())
+            }
+            (_, _, value) => value,
         }
     }
 }

@@ -477,9 +477,9 @@ fn sample(flag: &Flag) -> &'static str {
         (_, Kind::Bool) if flag.default == "true" => "false",
         (_, Kind::Bool) => "true",
         (_, Kind::Int | Kind::Uint | Kind::Uint32) => "7",
-        (_, Kind::Duration) => "7s",
+        (_, Kind::Duration | Kind::Period) => "7s",
         (_, Kind::Urls | Kind::Origins) => "http://127.0.0.1:7",
-        (_, Kind::List) => "a,b",
+        (_, Kind::List | Kind::Arguments) => "a,b",
         (_, Kind::Level) => "warn",
         (_, Kind::Gates) => "LeaseCheckpoint=true",
         (_, Kind::OneOf(words) | Kind::SomeOf(words)) => words.iter().rfind(|word| !word.is_empty()).unwrap(),
@@ -494,7 +494,7 @@ fn companions(flag: &Flag) -> &'static [&'static str] {
         "peer-issuer-file" => &["peer-cert-file", "peer-key-file"],
         "initial-auth" => &["client-cert-auth"],
         "audit-read-prefixes" => &["audit-log"],
-        "archive-args" | "archive-exclusive" => &["archive-location"],
+        "archive-args" | "archive-exclusive" | "archive-recipient" | "archive-retain" => &["archive-location"],
         name if name.starts_with("initial-restore-") => {
             &["initial-restore-from", "archive-location", "strict-first-start", "auto-rejoin", "auto-promote-learners"]
         }

@@ -314,3 +314,21 @@ fn durations_use_go_syntax() {
         assert_eq!(value.as_deref(), Ok(text));
     }
 }
+
+#[test]
+fn a_lifetime_can_have_days_months_and_years() {
+    for (text, hours) in [("90d", "2160h"), ("6mo", "4320h"), ("1y", "8760h"), ("60m", "1h")] {
+        assert_eq!(Kind::Period.parse(text).unwrap(), Kind::Duration.parse(hours).unwrap());
+    }
+    assert!(["1M", "-1d", "4000000000y"].iter().all(|text| Kind::Period.parse(text).is_err()));
+}
+
+#[test]
+fn spaces_around_the_password_of_root_cause_a_warning_that_does_not_show_it() {
+    for (content, warns) in [("sesame  \n", true), (" sesame", true), ("open sesame\r\n", false)] {
+        let action = parse_with(&["--initial-root-password-file=f".to_owned()], &[], &|_| Ok(content.into()));
+        let Ok(Action::Run(_, records)) = action else { panic!("{action:?}") };
+        let log = format!("{records:?}");
+        assert_eq!((log.contains("with spaces"), log.contains("sesame")), (warns, false), "{log}");
+    }
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{
     ClusterState, Config, DEFAULT_NAME, Discovery, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, LEASE_CHECKPOINT_INTERVAL,
-    QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, restore,
+    QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, archive, auth, compaction, host, log, misread, restore,
     security, start_record, tracing,
 };
 use crate::flags::{Read, Value, Values};
@@ -92,7 +92,8 @@ impl Config {
             archive_exclusive: values.boolean("archive-exclusive"),
             initial_restore: restore::settings(values)?,
             begin_anew: values.boolean("begin-anew"),
-            archive_args: security::list(values, "archive-args"),
+            archive_args: archive::arguments(values)?,
+            replaced_archive_args: archive::lists(values).0,
             discard_v2_keys: values.boolean("discard-v2-keys"),
             strict_reconfig_check: values.boolean("strict-reconfig-check"),
             max_concurrent_streams: u32::try_from(values.uint("max-concurrent-streams")).unwrap_or(u32::MAX),

@@ -35,6 +35,9 @@ pub(super) fn warnings(config: &Config, values: &Values) -> Vec<Record> {
     if config.quota_bytes.is_some_and(|quota| quota < QUOTA_BYTES_PLAUSIBLE) {
         warn("quota-backend-bytes", "the number counts bytes, so nearly all writes will be refused");
     }
+    if config.auth.initial_root_password.as_ref().is_some_and(|password| password.0.trim() != password.0) {
+        warn("initial-root-password-file", "the password in the file begins or ends with spaces, which are part of it");
+    }
     if config.max_txn_ops == 0 {
         warn("max-txn-ops", "0 does not mean unlimited: every transaction with an operation will be refused");
     }

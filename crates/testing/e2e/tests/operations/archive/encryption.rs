@@ -4,7 +4,7 @@ use super::support::*;
 use testkit::our_program;
 
 /// Recipients and their identities. They protect nothing.
-const KEYS: [(&str, &str); 2] = [
+pub const KEYS: [(&str, &str); 2] = [
     (
         "age1a749c53unahp6rqj8sv483rqqvh3urmqkngwtd26ealnctsdwydqhxk7v8",
         "AGE-SECRET-KEY-1JQVEVK3C6U992FWSP0SW8G0JC0VET23ZHZDGVW6KFYHRZYL0SMESHK3X66",

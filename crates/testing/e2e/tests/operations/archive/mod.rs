@@ -2,7 +2,7 @@
 
 mod changes;
 mod damage;
-mod encryption;
+pub mod encryption;
 mod histories;
 mod initial_restore;
 mod keys;

@@ -97,10 +97,10 @@ async fn a_stop_fails_if_the_snapshot_has_vanished() {
     }
 }
 
-const SHORT: &str = "--interval 20ms --snapshot-interval 50ms --retain 300ms";
+pub(super) const SHORT: &str = "--interval 20ms --snapshot-interval 50ms --retain 300ms";
 
 /// Writes a value, and waits for a snapshot that has it.
-async fn put_in_snapshot(client: &Client, archiver: &Archiver, value: impl AsRef<[u8]>) -> i64 {
+pub(super) async fn put_in_snapshot(client: &Client, archiver: &Archiver, value: impl AsRef<[u8]>) -> i64 {
     let (snapshots, revision) = (archiver.metric("snapshots_total").await, put(client, "k", value).await);
     archiver.reaches("snapshots_total", snapshots + 1.0).await;
     revision
@@ -188,13 +188,71 @@ async fn only_a_given_flag_shortens_the_retention() {
     tokio::join!(forgotten_flag(our_program(), "90d"), forgotten_flag(our_program(), "unknown"));
 }
 
+#[tokio::test]
+async fn after_a_restore_the_old_history_expires_except_for_its_newest_state() {
+    let ((cluster, client), archive) = (single(our_program()).await, Archive::new());
+    fill(&archive, &cluster, "--retain 5s").await;
+    let old = text(&archive.ranges().await[0]["cluster"]).to_owned();
+    let line = archive.next_command("").await;
+    let token = &format!("restored-from-{old}-3-0");
+
+    let mut restored = Cluster::plan("archive-successor", 1, &["--initial-cluster-token", token]);
+    archive.replace(&mut restored, &line).await;
+    let _archiver = archive.start(&endpoints(&restored), SHORT).await;
+    let has_one =
+        async || archive.ranges().await.iter().any(|it| it["cluster"] == old && it["snapshots"] == 1).then_some(());
+    until("one snapshot of the old history is left", has_one).await;
+    archive.expect(&format!("--timeline {old}"), &client, 3).await;
+}
+
+#[tokio::test]
+async fn a_wiped_cluster_does_not_hide_its_lost_data_in_the_choice_of_histories() {
+    let ((mut cluster, _), archive) = (single(our_program()).await, Archive::new());
+    fill(&archive, &cluster, "").await;
+    let line = archive.next_command("").await;
+    cluster.crash_all();
+    testkit::damage::wipe(&cluster.members[0].data);
+    cluster.start_all();
+    archive.start(&endpoints(&cluster), FAST).await.stop().await;
+
+    let mut restored = Cluster::plan("archive-own-token", 1, &["--initial-cluster-token", "own"]);
+    archive.replace(&mut restored, &line).await;
+    archive.start(&endpoints(&restored), FAST).await.stop().await;
+
+    let ranges = archive.ranges().await;
+    assert_eq!(ranges.len(), 3);
+    archive.refusal("", &Vec::from_iter(ranges.iter().map(|range| text(&range["timeline"])))).await;
+}
+
 #[cfg(feature = "all")]
 mod with_etcd {
+    use super::*;
+    use crate::archive::encryption::KEYS;
     use testkit::etcd_3_7;
 
     #[tokio::test]
+    async fn an_encrypted_timeline_of_a_busy_etcd_expires_after_a_restart() {
+        let ((cluster, client), archive) = (single(etcd_3_7("etcd")).await, Archive::new());
+        let flags = format!("{SHORT} --recipient {}", KEYS[0].0);
+        let mut archiver = archive.start(&endpoints(&cluster), &flags).await;
+        let write = async {
+            for _ in 0..200 {
+                put(&client, "k", "v").await;
+            }
+        };
+        tokio::join!(write, async {
+            archiver.stored(10).await;
+            archiver.stop().await;
+        });
+
+        let old = archive.objects("");
+        let _second = archive.start(&endpoints(&cluster), &flags).await;
+        until("the first timeline is removed", async || (!old.iter().any(|file| file.exists())).then_some(())).await;
+    }
+
+    #[tokio::test]
     async fn histories_of_etcd_are_told_apart_by_their_hash() {
-        tokio::join!(super::twin(etcd_3_7("etcd")), super::forgotten_flag(etcd_3_7("etcd"), "90d"));
+        tokio::join!(twin(etcd_3_7("etcd")), forgotten_flag(etcd_3_7("etcd"), "90d"));
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod listings;
 mod mock;
+mod objects;
 
 use self::mock::{Mock, Quirk};
 use super::support::*;

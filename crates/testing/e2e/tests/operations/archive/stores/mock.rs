@@ -26,6 +26,9 @@ pub enum Quirk {
     WebPage,
     DemandsChecksum,
     DeniesDeletes,
+    LacksBulkDelete,
+    /// Each upload is stored and then fails, and no object can be overwritten.
+    LosesResponses,
     /// So many more reads of a snapshot's part fail.
     SlowDown(usize),
 }
@@ -36,6 +39,10 @@ pub struct State {
     pub quirk: Quirk,
     /// Requests with this method wait until it changes.
     pub held: watch::Sender<Option<&'static str>>,
+    /// This object can be neither read nor deleted.
+    pub locked: Option<String>,
+    /// These objects are deleted when the first part of a snapshot is read.
+    pub expiring: Vec<String>,
     pub page_size: usize,
     pub requests: Vec<Parts>,
     /// The number of listed pages with an object. That of empty ones depends on timing.
@@ -75,7 +82,12 @@ impl Mock {
 
     /// The number of objects whose keys contain `text`.
     pub fn count(&self, text: &str) -> usize {
-        self.state().objects.keys().filter(|key| key.contains(text)).count()
+        self.keys(text).len()
+    }
+
+    /// Their keys, in order.
+    pub fn keys(&self, text: &str) -> Vec<String> {
+        self.state().objects.keys().filter(|key| key.contains(text)).cloned().collect()
     }
 
     async fn serve(self, request: Request<Incoming>) -> hyper::Result<Response<Full<Bytes>>> {
@@ -96,7 +108,12 @@ impl State {
         let login = head.headers.get("authorization").and_then(|it| it.to_str().ok()).unwrap_or_default();
         // Amazon refuses a checksum that the signature does not cover.
         let has_checksum = login.contains("content-md5") || login.contains("x-amz-checksum-");
+        if key.contains("-part-") {
+            self.expiring.drain(..).for_each(|key| drop(self.objects.remove(&key)));
+        }
+
         match (head.method.as_str(), self.quirk) {
+            _ if self.locked.as_ref() == Some(&key) => error(403, "AccessDenied"),
             ("GET", _) if key.is_empty() => (200, self.list(head.uri.query().unwrap_or_default()).into()),
             ("GET", Quirk::SlowDown(left @ 1..)) if key.contains("-part-") => {
                 self.quirk = Quirk::SlowDown(left - 1);
@@ -106,10 +123,20 @@ impl State {
                 self.objects.get(&key).map_or_else(|| error(404, "NoSuchKey"), |it| (200, it.clone()))
             }
             ("PUT", Quirk::DemandsChecksum) if !has_checksum => error(400, "InvalidRequest"),
+            ("PUT", Quirk::LosesResponses) => match self.objects.insert(key, body) {
+                None => error(504, "GatewayTimeout"),
+                Some(_) => error(403, "AccessDenied"),
+            },
             ("PUT", _) => {
                 self.objects.insert(key, body);
                 (200, Bytes::new())
             }
+            ("DELETE", Quirk::DeniesDeletes) => error(403, "AccessDenied"),
+            ("DELETE", _) => {
+                self.objects.remove(&key);
+                (204, Bytes::new())
+            }
+            ("POST", Quirk::LacksBulkDelete) => error(501, "NotImplemented"),
             ("POST", _) if key.is_empty() => (200, self.delete(&String::from_utf8_lossy(&body)).into()),
             _ => error(405, "MethodNotAllowed"),
         }
@@ -119,7 +146,7 @@ impl State {
     fn delete(&mut self, request: &str) -> String {
         let mut results = String::new();
         for (key, _) in request.split("<Key>").filter_map(|rest| rest.split_once("</Key>")) {
-            if self.quirk == Quirk::DeniesDeletes {
+            if self.quirk == Quirk::DeniesDeletes || self.locked.as_deref() == Some(key) {
                 results += &format!("<Error><Key>{key}</Key><Code>AccessDenied</Code><Message>no</Message></Error>");
             } else {
                 self.objects.remove(key);
