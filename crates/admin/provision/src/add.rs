@@ -1,21 +1,17 @@
-//! Adds members and applications. Both operations change the cluster first and then write a folder, so that they can
-//! be repeated after an interruption.
+//! Adds a member. The cluster is changed before the folder is written, so the command can be repeated after an
+//! interruption.
 
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
 
-use proto::authpb::Permission;
-use proto::authpb::permission::Type;
 use proto::etcdserverpb::Member;
 use quorate_client::{Client, ErrorKind};
 use syntax::hex;
-use tls::{HOLDER_ROLE, HolderKind};
 
-use crate::admin::{Admin, LIFETIME_DEFAULT, ROOT_USER};
+use crate::admin::{Admin, LIFETIME_DEFAULT};
 use crate::error::{Error, Result, Warn, Warning};
-use crate::host::{Host, check_name};
-use crate::issue::{self, Names, PASSWORD_FILE};
-use crate::running::{Running, unless, when_healthy};
+use crate::host::Host;
+use crate::issue::{self, Names};
+use crate::running::{Running, when_healthy};
 use crate::{files, folders, remove, texts, update};
 
 /// The result of [`add_member`].
@@ -66,6 +62,7 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
     if let Some(parent) = others.find(|other| names.iter().any(|own| tls::is_below(own, other))) {
         warn(Warning::BelowOtherHost(parent.clone()));
     }
+    admin.warn_of_limits(warn)?;
     Ok(AddedMember { folder, members: members.len() })
 }
 
@@ -78,137 +75,4 @@ async fn add_learner(client: &Client, host: &Host, members: &[Member]) -> Result
         }
         _ => Error::NotAdded(error),
     })
-}
-
-/// What an application may do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// Read the keys with this prefix.
-    Read(String),
-    /// Read and write the keys with this prefix.
-    ReadWrite(String),
-    /// Everything, with the role root.
-    Root,
-}
-
-/// A user that [`add_client`] can create.
-#[derive(Debug)]
-pub struct Application {
-    user: String,
-    access: Access,
-    uses_gateway: bool,
-}
-
-impl Application {
-    /// Checks the name. The user root cannot be limited to a prefix. A client of the JSON gateway gets a password.
-    pub fn new(user: &str, access: Access, uses_gateway: bool) -> Result<Application> {
-        check_name(user)?;
-        if user == ROOT_USER && (access != Access::Root || uses_gateway) {
-            return Err(Error::Argument("root may do everything; give another name".to_owned()));
-        }
-        Ok(Application { user: user.to_owned(), access, uses_gateway })
-    }
-}
-
-/// The result of [`add_client`].
-#[derive(Debug)]
-pub struct AddedClient {
-    /// Its folder.
-    pub folder: PathBuf,
-    /// When its certificate expires.
-    pub expiry: SystemTime,
-}
-
-/// Creates a user and a role in the running cluster, and writes a folder with the user's certificate: `output`, or
-/// else one beside the admin folder. The `lifetime` of the certificate is a year by default.
-pub async fn add_client(
-    admin: &Admin,
-    Application { user, access, uses_gateway }: &Application,
-    output: Option<PathBuf>,
-    lifetime: Option<Duration>,
-    warn: Warn<'_>,
-) -> Result<AddedClient> {
-    let folder = admin.new_folder(output, user)?;
-    let running = Running::connect(admin).await?;
-    let (Running { client, members, users, .. }, earlier) =
-        (&running, admin.ledger()?.current(HolderKind::Client, user));
-    let exists = users.iter().flatten().any(|it| it == user);
-    if exists && *uses_gateway {
-        return Err(Error::PasswordUnknown(user.clone()));
-    } else if !exists && admin.may_have_issued(&earlier)? {
-        // etcd or an older member may have deleted an earlier user of this name, without a revocation.
-        admin.record(|ledger| ledger.revoke(earlier))?;
-        running.exchange_revocations(admin).await?;
-    }
-    let (holder, password) = (admin.ledger()?.current(HolderKind::Client, user), uses_gateway.then(new_password));
-    let limit = match access {
-        Access::Read(prefix) => Some((prefix, Type::Read)),
-        Access::ReadWrite(prefix) => Some((prefix, Type::Readwrite)),
-        Access::Root => None,
-    };
-    let permission = limit.map(|(prefix, kind)| {
-        let (key, range_end) = quorate_client::range::prefix_range(prefix.as_bytes());
-        Permission { perm_type: kind.into(), key, range_end }
-    });
-    grant(client, user, password.as_deref(), permission).await?;
-    if exists && user != ROOT_USER && admin.may_have_issued(&holder)? {
-        warn(Warning::EarlierCertificates(user.clone()));
-    }
-    if !client.auth_status().await?.enabled {
-        warn(Warning::AuthDisabled);
-    }
-    if let Some((prefix, _)) = limit {
-        if prefix.ends_with(char::is_alphanumeric) {
-            warn(Warning::OpenPrefix(prefix.clone()));
-        }
-        if prefix.contains('*') {
-            warn(Warning::Wildcard);
-        }
-    }
-    let endpoints = update::all_client_urls(members);
-    let issued = files::create_folder(&folder, || {
-        password.iter().try_for_each(|password| files::write(&folder.join(PASSWORD_FILE), password, files::SECRET))?;
-        issue::write_client(admin, &folder, &holder, &endpoints, lifetime)
-    })?;
-    Ok(AddedClient { folder, expiry: issued.not_after })
-}
-
-/// Takes the missing steps to a user with only this permission, or with the role root for `None`.
-async fn grant(client: &Client, user: &str, password: Option<&str>, permission: Option<Permission>) -> Result<()> {
-    let role = if permission.is_some() { user } else { ROOT_USER };
-    let roles = unless(client.user_get(user).await, ErrorKind::UserNotFound)?.map(|found| found.roles);
-    let permissions = unless(client.role_get(role).await, ErrorKind::RoleNotFound)?.map(|found| found.perm);
-    let is_other = |granted: &Permission| permission.as_ref().is_some_and(|wanted| wanted != granted);
-    if roles.iter().flatten().any(|granted| granted != role && granted != HOLDER_ROLE)
-        || permissions.iter().flatten().any(is_other)
-    {
-        return Err(Error::OtherPermissions(user.to_owned()));
-    }
-    if permissions.is_none() {
-        client.role_add(role).await?;
-    }
-    // Each change makes all JSON Web Tokens outdated, so none is repeated.
-    if let Some(permission) = permission.filter(|_| permissions.is_none_or(|granted| granted.is_empty())) {
-        client.role_grant_permission(role, permission).await?;
-    }
-    if roles.is_none() {
-        match password {
-            Some(password) => client.user_add(user, password).await?,
-            None => client.user_add_without_password(user).await?,
-        };
-    }
-    if password.is_some() {
-        unless(client.role_add(HOLDER_ROLE).await, ErrorKind::RoleExists)?;
-        client.user_grant_role(user, HOLDER_ROLE).await?;
-    }
-    client.user_grant_role(user, role).await?;
-    Ok(())
-}
-
-/// 128 random bits in hexadecimal.
-fn new_password() -> String {
-    let mut bytes = [0; 16];
-    aws_lc_rs::rand::fill(&mut bytes).expect("the system provides random numbers");
-    // With a letter first, no configuration file takes it for a number.
-    format!("p{:032x}", u128::from_le_bytes(bytes))
 }

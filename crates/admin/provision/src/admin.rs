@@ -18,6 +18,8 @@ pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The folder of the operator. Other processes cannot open it while this exists.
 pub struct Admin {
     pub(crate) path: PathBuf,
+    /// See [`Admin::choose_plain_certificates`].
+    pub(crate) is_plain: bool,
     _lock: Option<File>,
 }
 
@@ -27,6 +29,10 @@ pub fn trusted_file(folder: &Path, side: &str) -> PathBuf {
 
 pub fn issuer_file(folder: &Path, side: &str) -> PathBuf {
     folder.join(format!("authority/{side}-issuer.pem"))
+}
+
+pub fn has_plain_certificate(host: &Path) -> bool {
+    Issuer::read(&issuer_file(host, "client")).is_ok_and(|issuer| issuer.is_finished())
 }
 
 pub fn ledger_file(folder: &Path) -> PathBuf {
@@ -73,7 +79,7 @@ impl Admin {
             write_authority(&path, side, &issuer, &issuer.added_to(b""))?;
         }
         files::write(&path.join("common.yaml"), common, PUBLIC)?;
-        Ok(Admin { path, _lock: None })
+        Ok(Admin { path, is_plain: true, _lock: None })
     }
 
     /// Opens and locks an admin folder.
@@ -83,7 +89,23 @@ impl Admin {
         if !path.join("common.yaml").exists() {
             return Err(Error::NotAdmin(path));
         }
-        Ok(Admin { path, _lock })
+        let is_plain = files::entries(&path.join("hosts")).iter().any(|host| has_plain_certificate(host));
+        Ok(Admin { path, is_plain, _lock })
+    }
+
+    /// Hosts get a finished certificate for the client port, and no key to sign one. Once one host has such a
+    /// certificate, this also holds for all later commands.
+    pub fn choose_plain_certificates(&mut self) {
+        self.is_plain = true;
+    }
+
+    /// Warns of what the certificates of hosts cannot do.
+    pub(crate) fn warn_of_limits(&self, warn: Warn<'_>) -> Result<()> {
+        let hosts = files::entries(&self.path.join("hosts"));
+        if hosts.iter().flat_map(|host| Issuer::read(&issuer_file(host, "client"))).any(|it| !it.is_finished()) {
+            warn(Warning::NameConstraints);
+        }
+        self.warn_of_end(warn)
     }
 
     /// The path of the folder.

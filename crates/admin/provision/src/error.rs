@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fmt, io};
 
+use inspect::BORING_CLIENTS;
 use inspect::words::{duration, list};
 use quorate_client::Trouble;
 use syntax::go::system_error;
@@ -43,7 +44,7 @@ pub enum Error {
     /// This folder was to be created, but has entries.
     #[error(
         "{} exists and is not empty; nothing is overwritten. Give another --output, or delete it if an interrupted \
-         command or a removal has left it",
+         command or a removal has left it, or if you are replacing its key",
         .0.display()
     )]
     NotEmpty(PathBuf),
@@ -103,8 +104,8 @@ pub enum Error {
     NotAdded(#[source] quorate_client::Error),
     /// A user or a role with this name may do something else than was requested.
     #[error(
-        "a user or role {0} exists with other permissions; nothing was changed. Give another name, or change them \
-         with `etcdctl role grant-permission` and `etcdctl user grant-role`"
+        "a user or role {0} exists with other permissions; nothing was changed. Give another name. If the user \
+         exists, --keep-roles shows its roles and issues a certificate for them"
     )]
     OtherPermissions(String),
     /// Only one of the two authorities has a successor.
@@ -156,8 +157,8 @@ pub enum Error {
     NotRemoved(#[source] quorate_client::Error),
     /// A folder for the gateway needs the password of this user.
     #[error(
-        "the user {0} exists, and only a new one gets a password. Copy its folder, give another name, or run `etcdutl \
-         cluster remove-client {0}` first"
+        "the user {0} exists, and only a new one gets a password. Copy its folder, or give another name. --replace \
+         sets a new password, and ends the old one and the old certificates"
     )]
     PasswordUnknown(String),
 }
@@ -229,7 +230,14 @@ pub enum Warning {
     /// The earlier host with the name of a new one was revoked.
     HostRevoked(String),
     /// This host cannot renew its certificate for the client port.
-    OperatorRenews(String),
+    OperatorRenews {
+        /// Its name.
+        host: String,
+        /// Whether plain certificates were chosen. Otherwise the authority allows no others.
+        is_chosen: bool,
+    },
+    /// Some hosts issue their own certificates for the client port.
+    NameConstraints,
     /// These clients still use a certificate of a retired authority.
     ClientsCutOff(Vec<String>),
     /// The member with this peer URL has not started, so its authorities cannot be checked.
@@ -244,6 +252,12 @@ pub enum Warning {
     OtherRetention(archive::Retain),
     /// The old folders have this location, which is not the one that is restored.
     OtherArchive(String),
+    /// The user loses these roles for a moment.
+    RolesGrantedAgain(Vec<String>),
+    /// The user keeps its roles, which may allow more than the given prefix.
+    PrefixOnlyChecked,
+    /// The archive is to keep only this period, which is less than a day.
+    ShortRetention(Duration),
     /// The cluster does not enforce permissions.
     AuthDisabled,
     /// This prefix ends within a word.
@@ -280,7 +294,7 @@ impl fmt::Display for Warning {
             Warning::NoUser(user) => write!(out, "there was no user {user}; check the name with `etcdctl user list`"),
             Warning::EarlierCertificates(user) => write!(
                 out,
-                "the earlier certificates of {user} stay valid. To end them, run `remove-client` before `add-client`"
+                "the earlier certificates of {user} stay valid. To end them, run `add-client` with --replace"
             ),
             Warning::UserNotRestored(user) => write!(
                 out,
@@ -313,10 +327,16 @@ impl fmt::Display for Warning {
             Warning::HostRevoked(name) => {
                 write!(out, "the earlier host {name} is now revoked; use only the new folder")
             }
-            Warning::OperatorRenews(name) => write!(
+            Warning::OperatorRenews { host, is_chosen } => write!(
                 out,
-                "the authority allows no intermediate, so {name} cannot renew its certificate. Run `etcdutl cluster \
-                 renew` in time, and copy its folder `authority` again"
+                "{}, so {host} cannot renew its certificate. Run `etcdutl cluster renew` in time, and copy its folder \
+                 `authority` again",
+                if *is_chosen { "the cluster has plain certificates" } else { "the authority allows no intermediate" }
+            ),
+            Warning::NameConstraints => write!(
+                out,
+                "{BORING_CLIENTS}, cannot connect to members that renew their own certificates. If you have such \
+                 clients, run `etcdutl cluster renew --plain-certs`"
             ),
             Warning::ClientsCutOff(names) => {
                 write!(
@@ -334,15 +354,26 @@ impl fmt::Display for Warning {
                 path.display()
             ),
             Warning::NotCopied(path) => write!(out, "{} is not copied; add it if the member needs it", path.display()),
-            Warning::OnlyIdentity => out.write_str(
-                "new backups are encrypted only for --identity. Add any other --recipient to archive-args again",
-            ),
+            Warning::OnlyIdentity => {
+                out.write_str("new backups are encrypted only for --identity. Add any other key to archive-recipient")
+            }
             Warning::OtherRetention(retain) => {
-                write!(out, "the archive has the retention {retain}, but --retain in the old folders will apply")
+                write!(out, "the archive has the retention {retain}, but that of the old folders will apply")
             }
             Warning::OtherArchive(former) => {
                 write!(out, "the old folders name another archive, {former}. Check that they are those of this cluster")
             }
+            Warning::RolesGrantedAgain(roles) => write!(
+                out,
+                "to end its watches, the user loses its roles for a moment. If this command fails, grant {} again",
+                list(roles)
+            ),
+            Warning::PrefixOnlyChecked => out.write_str("the user keeps its roles, so it is not limited to --prefix"),
+            Warning::ShortRetention(period) => write!(
+                out,
+                "the archive keeps only {}. The unit m means minutes, and mo means months",
+                duration(period.as_secs_f64())
+            ),
             Warning::AuthDisabled => out
                 .write_str("authentication is disabled, so every client may do everything; run `etcdctl auth enable`"),
             Warning::OpenPrefix(prefix) => {

@@ -50,6 +50,10 @@ impl Address {
         text.parse().map_or_else(|_| name(), |address: IpAddr| Address::Ip(address.to_canonical()))
     }
 
+    fn is_same(&self, other: &Address) -> bool {
+        self == other || (self.ip().is_some() && self.ip() == other.ip())
+    }
+
     /// The address, if it is known without a look-up.
     fn ip(&self) -> Option<IpAddr> {
         match self {
@@ -190,7 +194,7 @@ impl Host {
         }
         for url in urls.into_iter().flat_map(|url| Url::parse(url)).filter(|url| !url.is_unix()) {
             let address = Address::new(url.host());
-            let is_same = address == self.address || (address.ip().is_some() && address.ip() == self.address.ip());
+            let is_same = address.is_same(&self.address);
             if is_same && url.port().parse().is_ok_and(|port| (self.port..=self.port + 1).contains(&port)) {
                 return Err(Error::Argument(format!(
                     "{own} and {name} would both use {address}:{}; give another address, or a port that \
@@ -206,6 +210,13 @@ impl Host {
             }
         }
         Ok(())
+    }
+
+    /// Whether its installation would disturb the member with this URL. A host has one unit, whatever its ports are.
+    pub(crate) fn displaces(&self, url: &str) -> bool {
+        let Some(url) = Url::parse(url).ok().filter(|url| !url.is_unix()) else { return false };
+        let has_port = url.port().parse().is_ok_and(|port| (self.port..=self.port + 1).contains(&port));
+        Address::new(url.host()).is_same(&self.address) && (has_port || !self.address.is_loopback())
     }
 }
 

@@ -1,42 +1,42 @@
 //! The folders of a new cluster.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use crate::admin::{Admin, LIFETIME_DEFAULT, read_authority};
-use crate::error::{Error, Result, Warn};
+use archive::Retain;
+
+use crate::admin::{Admin, read_authority};
+use crate::choices::Choices;
+use crate::error::{Error, Result, Warn, Warning};
 use crate::host::Host;
 use crate::issue::{self, Names};
 use crate::{files, texts};
 
 /// Writes the folder `admin` and one for each host into `output`, which must be new or empty. Contacts no host.
 /// Returns the folders of the hosts, in their order.
-///
-/// `lifetime` is that of the members' certificates, a year by default. `archive` is from [`archive_location`].
-/// `authority` is the file of a company's authority for the client port.
-pub fn init(
-    output: &Path,
-    hosts: &[Host],
-    lifetime: Option<Duration>,
-    archive: Option<&str>,
-    authority: Option<&Path>,
-    warn: Warn<'_>,
-) -> Result<Vec<PathBuf>> {
-    let authority = authority.map(read_authority).transpose()?;
+pub fn init(output: &Path, hosts: &[Host], choices: &Choices, warn: Warn<'_>) -> Result<Vec<PathBuf>> {
+    choices.check()?;
+    if let Some(period) =
+        choices.retain.and_then(Retain::period).filter(|it| it.as_secs() < inspect::RETAIN_SECONDS_MIN)
+    {
+        warn(Warning::ShortRetention(period));
+    }
+
+    let authority = choices.authority.as_deref().map(read_authority).transpose()?;
     let token = format!("cluster-{:016x}", fastrand::u64(..));
-    let common = texts::common(&token, lifetime.unwrap_or(LIFETIME_DEFAULT), archive);
+    let common = texts::common(&token, choices);
     let initial: Vec<String> = hosts.iter().map(|host| format!("{}={}", host.name, host.peer_url())).collect();
     let folders: Vec<PathBuf> = hosts.iter().map(|host| output.join(&host.name)).collect();
     files::create_folder(output, || {
         let endpoints: Vec<String> = hosts.iter().map(Host::client_url).collect();
-        let admin = Admin::create(output.join("admin"), &common, authority)?;
-        admin.warn_of_end(warn)?;
+        let mut admin = Admin::create(output.join("admin"), &common, authority)?;
+        admin.is_plain = choices.is_plain || (choices.lifetime.is_none() && choices.authority.is_none());
         issue::write_client(&admin, &admin.path, &issue::operator(), &endpoints, None)?;
         admin.record(|ledger| hosts.iter().for_each(|host| ledger.issue(issue::host(ledger, &host.name))))?;
         hosts.iter().zip(&folders).try_for_each(|(host, folder)| {
             let settings = texts::configuration(host, &initial.join(","), "new", &common)?;
             issue::write_member(&admin, folder, host, &settings, &Names::new(), warn)
-        })
+        })?;
+        admin.warn_of_limits(warn)
     })?;
     Ok(folders)
 }

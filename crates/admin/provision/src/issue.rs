@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use tls::{Holder, HolderKind, Issued, Issuer, Ledger, Pair, Remote, Subject};
+use tls::{Holder, HolderKind, HostIssuer, Issued, Issuer, Ledger, Pair, Subject};
 
 use crate::admin::{
     Admin, LIFETIME_DEFAULT, ROOT_USER, SIDES, issuer_file, ledger_file, pair, set_endpoints, write_authority,
@@ -74,7 +74,7 @@ pub fn write_member(
         files::write(&ledger_file(folder), &admin.record(|ledger| ledger.issue(operator()))?.to_string(), PUBLIC)?;
         files::create_directory(&host_copy(admin, &host.name))?;
     } else if renew_host(admin, folder, &holder, &(&configured_names(settings) | extra), None)?.is_some() {
-        warn(Warning::OperatorRenews(holder.name));
+        warn(Warning::OperatorRenews { host: holder.name, is_chosen: admin.is_plain });
     }
     files::write(&host_copy(admin, &host.name).join("peer-url"), &host.peer_url(), PUBLIC)?;
     files::write(&folder.join("etcd.default"), &texts::unit_settings(&host.name), SECRET)?;
@@ -92,16 +92,15 @@ pub fn host_issuer(
 ) -> Result<Issuer> {
     let mut others = names_in(admin.endpoints().unwrap_or_default().iter().map(String::as_str));
     others.extend(admin.ledger()?.valid(HolderKind::Host).flat_map(|host| issued_names(admin, &host.name)));
-    Ok(authority.for_host(
-        holder,
-        names,
-        &others,
-        if side == "peer" { Remote::Peer } else { Remote::Client },
-        lifetime,
-    )?)
+    let kind = match side {
+        "peer" => HostIssuer::Peer,
+        _ if admin.is_plain => HostIssuer::Plain,
+        _ => HostIssuer::Client,
+    };
+    Ok(authority.for_host(holder, names, &others, kind, lifetime)?)
 }
 
-/// Writes the `authority` of a host. Returns the end of its certificate, if the host cannot renew that.
+/// Writes the `authority` of a host. Returns the end of its certificate, if the operator must renew that.
 pub fn renew_host(
     admin: &Admin,
     folder: &Path,
@@ -119,7 +118,7 @@ pub fn renew_host(
         }
         files::write(&ledger_file(folder), &ledger.to_string(), PUBLIC)?;
     }
-    Ok(issuers.iter().find(|issuer| issuer.is_finished()).map(Issuer::not_after))
+    Ok(issuers.iter().find(|issuer| issuer.is_finished() && !issuer.is_generated()).map(Issuer::not_after))
 }
 
 /// Writes the `tls` of a host that runs etcd, whose JSON gateway uses the server's certificate as that of a client.

@@ -13,12 +13,15 @@
 
 mod add;
 mod admin;
+mod choices;
+mod clients;
 mod error;
 mod files;
 mod folders;
 mod host;
 mod init;
 mod issue;
+mod rehearsal;
 mod remove;
 mod restore;
 mod rotate;
@@ -27,8 +30,10 @@ mod settings;
 mod texts;
 mod update;
 
-pub use add::{Access, AddedClient, AddedMember, Application, add_client, add_member};
+pub use add::{AddedMember, add_member};
 pub use admin::Admin;
+pub use choices::Choices;
+pub use clients::{Access, AddedClient, Application, Existing, add_client};
 pub use error::{Error, Skip, Warn, Warning};
 pub use host::{Address, Host, check_name};
 pub use init::{archive_location, init};

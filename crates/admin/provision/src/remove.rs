@@ -102,7 +102,7 @@ pub(crate) async fn revoke_host(admin: &Admin, running: &Running, name: &str) ->
 }
 
 /// Names what keeps a revocation from being complete.
-fn warn_of_gaps(admin: &Admin, running: &Running, warn: Warn<'_>) -> Result<()> {
+pub(crate) fn warn_of_gaps(admin: &Admin, running: &Running, warn: Warn<'_>) -> Result<()> {
     Some(running.older_members())
         .into_iter()
         .filter(|names| !names.is_empty())

@@ -8,7 +8,10 @@ use archive::read::Restored;
 use archive::{Credentials, Retain};
 use tls::{HolderKind, Issuer, LEDGER_FILE, Ledger};
 
-use crate::admin::{Admin, LIFETIME_DEFAULT, authority_name, endpoints, issuer_file, set_endpoints, write_authority};
+use crate::admin::{
+    Admin, authority_name, endpoints, has_plain_certificate, issuer_file, set_endpoints, write_authority,
+};
+use crate::choices::Choices;
 use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::folders::{self, Folder};
@@ -16,7 +19,7 @@ use crate::host::Host;
 use crate::init::archive_location;
 use crate::issue::{self, Names};
 use crate::settings::Settings;
-use crate::texts;
+use crate::{rehearsal, texts};
 
 /// The beginning of 2026, from which [`first_revision`] counts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
@@ -44,12 +47,25 @@ pub struct Backup<'a> {
     archive: Option<String>,
     /// The flags of the archiver. Each is added unless an old folder has its own value.
     archive_args: Vec<String>,
+    is_rehearsal: bool,
+    /// The revocations that the archive has from after the state.
+    later: Ledger,
+}
+
+impl Backup<'_> {
+    /// Applies the revocations of applications among these names of roles.
+    pub fn revoke(&mut self, roles: &[Vec<u8>]) {
+        let ledger = Ledger::of_roles(roles);
+        ledger.revocations().filter(|it| it.kind == HolderKind::Client).for_each(|it| self.later.revoke(it));
+    }
 }
 
 /// The members of the restored cluster, and the old folders from which they take their settings.
 pub struct Layout<'a> {
     /// The members.
     pub hosts: Vec<Host>,
+    /// Whether the original keeps running. The copy then has no archive, unless it gets a new one.
+    pub is_rehearsal: bool,
     admin: Option<&'a Admin>,
     folders: Vec<Folder>,
     output: &'a Path,
@@ -78,7 +94,7 @@ impl<'a> Layout<'a> {
             }
             _ => Host::parse_all(hosts)?,
         };
-        let layout = Layout { hosts, admin, folders, output };
+        let layout = Layout { hosts, is_rehearsal: false, admin, folders, output };
         for (path, text) in layout.hosts.iter().filter_map(|host| layout.former(host)) {
             if text.get("data-dir") != Some("data") || text.get("wal-dir").is_some() {
                 warn(Warning::DataMoved(path.to_owned()));
@@ -107,6 +123,20 @@ impl<'a> Layout<'a> {
         self.former(&self.hosts[0]).map(|(_, text)| text.clone()).or_else(|| self.admin?.common().ok())
     }
 
+    /// Refuses a rehearsal at an address in the old folders, or at one of the `recorded` URLs.
+    pub fn check_addresses(&self, recorded: &[String]) -> Result<()> {
+        if !self.is_rehearsal {
+            return Ok(());
+        }
+
+        let mut urls = recorded.to_vec();
+        urls.extend(self.admin.and_then(|admin| admin.endpoints().ok()).unwrap_or_default());
+        for (_, text) in configurations(&self.folders) {
+            urls.extend(client_urls(text).chain(peer_urls(text).split(',')).map(str::to_owned));
+        }
+        rehearsal::check_hosts(&self.hosts, &urls)
+    }
+
     /// Where the old folders have the archive.
     pub fn archive(&self) -> Option<String> {
         self.settings()?.get("archive-location").map(str::to_owned)
@@ -114,10 +144,14 @@ impl<'a> Layout<'a> {
 
     /// The new location of the archive. Without the old folders, that is `source` unless another one is `given`.
     pub fn new_archive(&self, source: &str, given: Option<&str>) -> Result<Option<String>> {
-        given
-            .or((self.admin.is_none() && !Path::new(source).is_file()).then_some(source))
-            .map(archive_location)
-            .transpose()
+        let continues = self.admin.is_none() && !self.is_rehearsal && !Path::new(source).is_file();
+        let new = given.or(continues.then_some(source)).map(archive_location).transpose()?;
+
+        if let Some(new) = new.as_deref().filter(|_| self.is_rehearsal) {
+            rehearsal::check_archive(new, source)?;
+            self.archive().iter().try_for_each(|former| rehearsal::check_archive(new, former))?;
+        }
+        Ok(new)
     }
 
     /// Passes the encryption and the retention of `source` on to the new cluster. `archive` is from [`Layout::new_archive`].
@@ -145,7 +179,14 @@ impl<'a> Layout<'a> {
         let mut archive_args: Vec<String> = state.recipients.iter().map(|key| format!("--recipient={key}")).collect();
         archive_args.extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then_some(flag));
         archive_args.extend(is_cloud.then(|| "--cloud-credentials".to_owned()));
-        Backup { state, token: state.parent.new_token(), archive, archive_args }
+        Backup {
+            state,
+            token: state.parent.new_token(),
+            archive,
+            archive_args,
+            is_rehearsal: self.is_rehearsal,
+            later: Ledger::default(),
+        }
     }
 
     /// Writes all folders, and returns those of the members with their revision. If that fails, none is left.
@@ -153,7 +194,8 @@ impl<'a> Layout<'a> {
         let revision = first_revision(backup.state.highest_revision, SystemTime::now())?;
         files::create_folder(self.output, || {
             let admin = self.write_admin(backup)?;
-            let (ledger, mut users) = (admin.ledger()?, Vec::new());
+            let ledger = admin.record(|ledger| ledger.merge(&backup.later))?;
+            let mut users = Vec::new();
             let clients = ledger.revocations().filter(|it| it.kind == HolderKind::Client);
             let removed: Vec<_> = clients.map(|it| (it.name.clone(), it.revocation())).collect();
             let common = admin.common()?;
@@ -197,6 +239,7 @@ impl<'a> Layout<'a> {
                 Ok(folder)
             };
             let folders = self.hosts.iter().zip(&texts).map(write).collect::<Result<_>>()?;
+            admin.warn_of_limits(warn)?;
             self.copy_clients(&admin, &users, warn).map(|()| (folders, revision))
         })
     }
@@ -204,7 +247,8 @@ impl<'a> Layout<'a> {
     fn write_admin(&self, backup: &Backup<'_>) -> Result<Admin> {
         let (path, urls) = (self.output.join("admin"), self.hosts.iter().map(Host::client_url).collect::<Vec<_>>());
         let Some(old) = self.admin else {
-            let common = texts::common(&backup.token, LIFETIME_DEFAULT, backup.archive.as_deref());
+            let common =
+                texts::common(&backup.token, &Choices { archive: backup.archive.clone(), ..Choices::default() });
             let common = restored(Settings::parse(&path.join("common.yaml"), common)?, backup)?;
             let admin = Admin::create(path, common.text(), None)?;
             return issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None).map(|_| admin);
@@ -219,7 +263,9 @@ impl<'a> Layout<'a> {
             })?;
         }
         files::write(&path.join("common.yaml"), restored(old.common()?, backup)?.text(), PUBLIC)?;
-        let admin = Admin::open(&path)?;
+        let mut admin = Admin::open(&path)?;
+        admin.is_plain =
+            old.is_plain || self.folders.iter().any(|it| !it.is_client() && has_plain_certificate(&it.path));
         issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None)?;
         admin.record(|ledger| self.add_revocations(ledger))?;
         // The old hosts and those of a rehearsal must not reach each other's peer ports. With shared keys, a rotation
@@ -299,6 +345,10 @@ fn restored(text: Settings, backup: &Backup<'_>) -> Result<Settings> {
         .chain(DROPPED.map(|name| (name, None)))
         .chain(backup.archive.as_deref().map(|it| ("archive-location", Some(it))));
     let text = changes.try_fold(text, |text, (name, value)| text.set(name, value))?;
+    if backup.is_rehearsal && backup.archive.is_none() {
+        return rehearsal::without_archive(text);
+    }
+
     // The old archiver may have run elsewhere, or on a recorded retention. Its successor must not keep less, or in plain text.
     let is_given = |flag: &str| has_archive_arg(&text, flag);
     let missing = backup.archive_args.iter().filter(|it| !it.split('=').next().is_some_and(is_given));
@@ -308,7 +358,9 @@ fn restored(text: Settings, backup: &Backup<'_>) -> Result<Settings> {
 }
 
 fn has_archive_arg(text: &Settings, part: &str) -> bool {
-    text.get("archive-args").is_some_and(|args| args.contains(part))
+    let named =
+        ["retain", "recipient"].map(|name| text.get(&format!("archive-{name}")).map(|it| format!("--{name}={it}")));
+    named.iter().flatten().map(String::as_str).chain(text.get("archive-args")).any(|args| args.contains(part))
 }
 
 /// The members as `NAME=HOST:PORT`. The endpoints of `admin` decide, because the folder of a removed member may remain.

@@ -72,7 +72,7 @@ pub enum Rotation {
 /// Takes a step unless it has been taken, and then renews the admin folder and the cluster's folders beside it.
 /// `authority` is the file of a company's new authority for the client port.
 pub async fn rotate(
-    admin: &Admin,
+    admin: &mut Admin,
     step: Step,
     authority: Option<&Path>,
     checks: Checks,

@@ -1,12 +1,13 @@
 //! The configuration files and scripts in the folders.
 
 use std::path::Path;
-use std::time::Duration;
 
 use proto::etcdserverpb::Member;
 use serde_json::Value;
 use syntax::hex;
 
+use crate::admin::LIFETIME_DEFAULT;
+use crate::choices::Choices;
 use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::settings::Settings;
@@ -18,15 +19,20 @@ pub const URL_SETTINGS: [&str; 4] =
     ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"];
 
 /// The part of `etcd.yaml` that is the same for all members.
-pub fn common(token: &str, lifetime: Duration, archive: Option<&str>) -> String {
-    let lifetime = match lifetime.as_secs() {
+pub fn common(token: &str, choices: &Choices) -> String {
+    let lifetime = match choices.lifetime.unwrap_or(LIFETIME_DEFAULT).as_secs() {
         seconds if seconds % 3600 == 0 => format!("{}h", seconds / 3600),
         seconds => format!("{seconds}s"),
     };
-    let archive = match archive {
-        Some(location) => format!("archive-location: {}", Value::from(location)),
-        None => "#archive-location: /mnt/backup/etcd".to_owned(),
+    let setting = |name: &str, value: Option<String>, example: &str| match value {
+        Some(value) => format!("{name}: {}", Value::from(value)),
+        None => format!("#{name}: {example}"),
     };
+    let archive = setting("archive-location", choices.archive.clone(), "/mnt/backup/etcd");
+    let retain = setting("archive-retain", choices.retain.map(|it| it.to_string()), "30d");
+    let recipient =
+        setting("archive-recipient", Some(choices.recipients.join(",")).filter(|it| !it.is_empty()), "age1...");
+
     format!(
         "\
 # Keep the following settings the same on all members, and in admin/common.yaml for new ones.
@@ -39,6 +45,7 @@ paths-relative-to-file: true
 data-dir: data
 
 # The member writes the files in tls/, and renews them after half of their lifetime.
+# A plain certificate for the client port comes from authority/ instead.
 issued-cert-lifetime: {lifetime}
 client-transport-security:
   issuer-file: authority/client-issuer.pem
@@ -65,7 +72,8 @@ auto-promote-learners: true
 
 # Continuous backup, by one member at a time.
 {archive}
-#archive-args: [--retain=30d]
+{retain}
+{recipient}
 
 #audit-log: audit.log
 #audit-read-prefixes: /secrets/

@@ -7,7 +7,7 @@ use proto::etcdserverpb::Member;
 use syntax::Url;
 use tls::Issuer;
 
-use crate::admin::{Admin, SIDES, endpoints, issuer_file, set_endpoints};
+use crate::admin::{Admin, SIDES, endpoints, has_plain_certificate, issuer_file, set_endpoints};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC};
 use crate::folders::{self, Folder};
@@ -23,6 +23,8 @@ pub struct Changes {
     pub names: Vec<String>,
     /// Whether the hosts also get certificates with which etcd runs.
     pub is_for_etcd: bool,
+    /// Whether all hosts change to plain certificates.
+    pub makes_plain: bool,
 }
 
 /// The folders that were brought up to date.
@@ -32,6 +34,8 @@ pub struct Renewed {
     pub folders: Vec<(PathBuf, Renewal)>,
     /// Whether the cluster has answered, so that the folders also got its current members.
     pub has_current_members: bool,
+    /// Whether the hosts have plain certificates.
+    pub is_plain: bool,
 }
 
 /// What a folder got.
@@ -41,7 +45,7 @@ pub enum Renewal {
     Authorities {
         /// Its names and addresses.
         names: Vec<String>,
-        /// When the certificate expires, if the host cannot renew it.
+        /// When the certificate expires, if the operator must renew it.
         expiry: Option<SystemTime>,
     },
     /// A client's folder got a new certificate.
@@ -55,7 +59,17 @@ pub enum Renewal {
 
 /// Brings the folders at `paths` up to date. Without any, these are the admin folder and the cluster's folders beside
 /// it.
-pub async fn renew(admin: &Admin, paths: &[PathBuf], changes: &Changes, warn: Warn<'_>) -> Result<Renewed> {
+pub async fn renew(admin: &mut Admin, paths: &[PathBuf], changes: &Changes, warn: Warn<'_>) -> Result<Renewed> {
+    if changes.makes_plain {
+        if admin.has_shared_keys()? {
+            let text = "these hosts have the keys of the authorities; run `etcdutl cluster rotate --plain-certs`";
+            return Err(Error::Argument(text.to_owned()));
+        } else if !paths.is_empty() {
+            return Err(Error::Argument("--plain-certs applies to all hosts; give no folder".to_owned()));
+        }
+        admin.choose_plain_certificates();
+    }
+
     let names = changes.names.iter().map(|name| host::certificate_name(name)).collect::<Result<Vec<_>>>()?;
     let running = Running::if_reachable(admin).await?;
     let mut folders = match paths {
@@ -67,13 +81,14 @@ pub async fn renew(admin: &Admin, paths: &[PathBuf], changes: &Changes, warn: Wa
             "--add-name needs the folders of the hosts that get the name, and no others".to_owned(),
         ));
     }
+    folders.retain(|folder| !changes.makes_plain || !folder.is_client());
     folders.iter_mut().for_each(|folder| folder.names.extend(names.clone()));
     renew_folders(admin, folders, running.as_ref(), changes, warn)
 }
 
 /// `running` is `None` if the cluster does not answer.
 pub fn renew_folders(
-    admin: &Admin,
+    admin: &mut Admin,
     folders: Vec<Folder>,
     running: Option<&Running>,
     changes: &Changes,
@@ -85,8 +100,10 @@ pub fn renew_folders(
     if running.is_none_or(|it| it.users.is_none()) && folders.iter().any(|it| it.path != admin.path) {
         warn(Warning::RemovalsUnknown);
     }
-    admin.warn_of_end(warn)?;
-    let mut renewed = Renewed { folders: Vec::new(), has_current_members: running.is_some() };
+
+    // The admin folder may be an older copy than those of the hosts.
+    admin.is_plain |= folders.iter().any(|it| !it.is_client() && has_plain_certificate(&it.path));
+    let mut renewed = Renewed { folders: Vec::new(), is_plain: admin.is_plain, has_current_members: running.is_some() };
     for folder in folders {
         let renewal = if folder.is_client() {
             let issued = issue::renew_client(admin, &folder.path, &folder.holder, changes.lifetime)?;
@@ -99,7 +116,7 @@ pub fn renew_folders(
         };
         renewed.folders.push((folder.path, renewal));
     }
-    Ok(renewed)
+    admin.warn_of_limits(warn).map(|()| renewed)
 }
 
 fn renew_host(

@@ -9,7 +9,7 @@ mod parameters;
 mod rotation;
 mod signing;
 
-pub use hosts::{LOOPBACK, host_name, is_below};
+pub use hosts::{HostIssuer, LOOPBACK, host_name, is_below};
 pub(crate) use parameters::{authority_parameters, leaf_parameters};
 pub use rotation::authority_ids;
 

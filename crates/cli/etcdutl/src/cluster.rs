@@ -10,16 +10,17 @@ mod restore;
 use std::path::PathBuf;
 
 use clap::ArgMatches;
+use cmdline::archive_flags::{self, RECIPIENT, RETAIN};
 use cmdline::dispatch::block_on;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::spec::CommandSpec;
 use cmdline::text::names;
-use provision::{Access, Admin, Application, Changes, Checks, Host, Step};
+use provision::{Access, Admin, Application, Changes, Checks, Choices, Existing, Host, Step};
 
 use self::flags::{
-    ADD_NAME, ADMIN, ARCHIVE, AUTHORITY, FINISH, FOR_ETCD, FORCE, GATEWAY, LIFETIME, OUTPUT, PREFIX, READ_ONLY, ROOT,
-    SKIP_CLIENTS, admin_path, new_directory, non_empty, output,
+    ADD_NAME, ADMIN, ARCHIVE, AUTHORITY, FINISH, FOR_ETCD, FORCE, GATEWAY, KEEP_ROLES, LIFETIME, OUTPUT, PLAIN, PREFIX,
+    READ_ONLY, REPLACE, ROOT, SKIP_CLIENTS, admin_path, new_directory, non_empty, output,
 };
 use self::report::{failure, warn};
 use crate::args::paths;
@@ -27,7 +28,7 @@ use crate::args::paths;
 const INIT: CommandSpec = CommandSpec {
     long: "\
 Writes a folder for each member, and the folder `admin` for the operator. The cluster has mutual TLS, authentication,
-compaction and automatic rejoin. Members issue and renew their own certificates. No host is contacted.
+compaction and automatic rejoin. The members' certificates need no attention for ten years. No host is contacted.
 
 A host is a name or an IP address. Its port is the client port, 2379 by default, and the peer port is the next one.
 
@@ -39,8 +40,17 @@ Examples:
         .flags(&[
             Flag { help: "Required. The directory for the folders. It must be new or empty.", ..OUTPUT },
             ARCHIVE,
+            Flag {
+                help: "How far back the archive stays restorable, such as 30d, 6mo or forever (default: 7d)",
+                ..RETAIN
+            },
+            Flag { help: "Encrypt the archive for these public keys of age (age1...)", ..RECIPIENT },
             AUTHORITY,
-            Flag { help: "The lifetime of the members' certificates (default: 365d)", ..LIFETIME },
+            Flag {
+                help: "Let members renew all their certificates, with this lifetime. Some clients cannot use those",
+                ..LIFETIME
+            },
+            Flag { help: "Give the client ports plain certificates also with --authority", ..PLAIN },
         ])
 };
 const ADD_MEMBER: CommandSpec = CommandSpec {
@@ -59,7 +69,7 @@ Examples:
   etcdutl cluster add-client patroni --prefix /service/ --gateway
 ",
     ..CommandSpec::new("add-client <name> --prefix <prefix> [options]", "Gives an application a user and a certificate")
-        .flags(&[ADMIN, OUTPUT, PREFIX, READ_ONLY, ROOT, GATEWAY, LIFETIME])
+        .flags(&[ADMIN, OUTPUT, PREFIX, READ_ONLY, ROOT, KEEP_ROLES, REPLACE, GATEWAY, LIFETIME])
 };
 const REMOVE_MEMBER: CommandSpec = CommandSpec {
     long: "Removes the member from the running cluster, if it is still one, and revokes all certificates of its host. \
@@ -80,6 +90,7 @@ const RENEW: CommandSpec = CommandSpec {
             ADMIN,
             Flag { help: "The lifetime of the certificates (default: as before)", ..LIFETIME },
             ADD_NAME,
+            PLAIN,
             FOR_ETCD,
         ])
 };
@@ -89,6 +100,7 @@ const ROTATE: CommandSpec = CommandSpec {
     ..CommandSpec::new("rotate [options]", "Replaces the certificate authorities").flags(&[
         ADMIN,
         AUTHORITY,
+        PLAIN,
         FINISH,
         SKIP_CLIENTS,
         FORCE,
@@ -118,10 +130,17 @@ fn init(matches: &ArgMatches) -> Result<()> {
     let hosts = Host::parse_all(&flags::words(matches)?).map_err(failure)?;
     let archive = non_empty(&ARCHIVE, matches)?;
     let archive = archive.as_deref().map(provision::archive_location).transpose().map_err(failure)?;
-    let (lifetime, authority) = (flags::lifetime(matches)?, non_empty(&AUTHORITY, matches)?.map(PathBuf::from));
-    let folders =
-        provision::init(&output, &hosts, lifetime, archive.as_deref(), authority.as_deref(), &warn).map_err(failure)?;
-    report::init(&output, &hosts, &folders, archive.as_deref())
+    let choices = Choices {
+        lifetime: flags::lifetime(matches)?,
+        authority: non_empty(&AUTHORITY, matches)?.map(PathBuf::from),
+        is_plain: PLAIN.is_on(matches),
+        archive,
+        retain: archive_flags::retain(matches)?,
+        recipients: archive_flags::recipients(matches)?,
+    };
+
+    let folders = provision::init(&output, &hosts, &choices, &warn).map_err(failure)?;
+    report::init(&output, &hosts, &folders, &choices)
 }
 
 async fn add_member(matches: &ArgMatches) -> Result<()> {
@@ -137,16 +156,26 @@ async fn add_client(matches: &ArgMatches) -> Result<()> {
     provision::check_name(&user).map_err(failure)?;
     let (prefix, is_read_only, lifetime) =
         (non_empty(&PREFIX, matches)?, READ_ONLY.is_on(matches), flags::lifetime(matches)?);
+    let existing = match (REPLACE.is_on(matches), KEEP_ROLES.is_on(matches)) {
+        (true, _) => Existing::Replaced,
+        (false, true) => Existing::Kept,
+        (false, false) => Existing::Checked,
+    };
     let access = match (prefix, ROOT.is_on(matches)) {
         (Some(prefix), false) if is_read_only => Access::Read(prefix),
         (Some(prefix), false) => Access::ReadWrite(prefix),
         (None, true) if !is_read_only => Access::Root,
-        _ => return Err(Failure::arguments("give either --prefix PREFIX, optionally with --read-only, or --root")),
+        (None, false) if !is_read_only && existing != Existing::Checked => Access::Unchanged,
+        _ => {
+            return Err(Failure::arguments(
+                "give either --prefix PREFIX, optionally with --read-only, or --root. An existing user can have --keep-roles",
+            ));
+        }
     };
-    let application = Application::new(&user, access.clone(), GATEWAY.is_on(matches)).map_err(failure)?;
+    let application = Application::new(&user, access.clone(), existing, GATEWAY.is_on(matches)).map_err(failure)?;
     let admin = admin(matches)?;
     let added = provision::add_client(&admin, &application, output(matches)?, lifetime, &warn).await;
-    report::added_client(&user, &access, GATEWAY.is_on(matches), &added.map_err(failure)?)
+    report::added_client(&user, &access, existing, GATEWAY.is_on(matches), &added.map_err(failure)?)
 }
 
 async fn remove_member(matches: &ArgMatches) -> Result<()> {
@@ -162,9 +191,14 @@ async fn remove_client(matches: &ArgMatches) -> Result<()> {
 }
 
 async fn renew(matches: &ArgMatches) -> Result<()> {
-    let (lifetime, admin) = (flags::lifetime(matches)?, admin(matches)?);
-    let changes = Changes { lifetime, names: ADD_NAME.list(matches), is_for_etcd: FOR_ETCD.is_on(matches) };
-    report::renewed(&provision::renew(&admin, &paths(matches), &changes, &warn).await.map_err(failure)?, &changes)
+    let (lifetime, mut admin) = (flags::lifetime(matches)?, admin(matches)?);
+    let changes = Changes {
+        lifetime,
+        names: ADD_NAME.list(matches),
+        is_for_etcd: FOR_ETCD.is_on(matches),
+        makes_plain: PLAIN.is_on(matches),
+    };
+    report::renewed(&provision::renew(&mut admin, &paths(matches), &changes, &warn).await.map_err(failure)?, &changes)
 }
 
 async fn rotate(matches: &ArgMatches) -> Result<()> {
@@ -178,9 +212,12 @@ async fn rotate(matches: &ArgMatches) -> Result<()> {
     if !flags::words(matches)?.is_empty() {
         return Err(Failure::arguments("rotate takes no arguments; give the admin folder with --admin"));
     }
-    let admin = admin(matches)?;
+    let mut admin = admin(matches)?;
+    if PLAIN.is_on(matches) {
+        admin.choose_plain_certificates();
+    }
     let (rotation, renewed) =
-        provision::rotate(&admin, step, authority.as_deref(), checks, &warn).await.map_err(failure)?;
+        provision::rotate(&mut admin, step, authority.as_deref(), checks, &warn).await.map_err(failure)?;
     report::rotated(step, rotation, &renewed)
 }
 

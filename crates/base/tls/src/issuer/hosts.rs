@@ -1,13 +1,14 @@
 //! The issuers of hosts. Each lets one host renew its own certificates, and issue no others.
 //!
 //! It is an intermediate authority with name constraints. Those do not limit a common name, which selects the user at
-//! the client port, so there the extended key usage excludes clients. If the authority allows no intermediate, the
-//! issuer is a finished certificate, which the member only installs.
+//! the client port, so there the extended key usage excludes clients. BoringSSL refuses constraints on addresses, and
+//! an authority may allow no intermediate. The issuer can therefore also be a finished certificate, which the member
+//! only installs.
 
 use super::{
     AUTHORITY_LIFETIME, Issued, Issuer, Subject, authority_parameters, encode, leaf_parameters, suffixed, time,
 };
-use crate::holder::{Holder, HolderKind, Remote, parsed};
+use crate::holder::{Holder, HolderKind, parsed};
 use crate::identity::Pair;
 
 use crate::setup_error::SetupError;
@@ -32,9 +33,20 @@ pub fn host_name(host: &str) -> Option<String> {
     }
 }
 
+/// What a host gets for one of its ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostIssuer {
+    /// An intermediate authority for the peer port.
+    Peer,
+    /// One for the client port.
+    Client,
+    /// A finished certificate for the client port.
+    Plain,
+}
+
 impl Issuer {
-    /// The issuer of a host with these `names`, for the port at which `remote` connects. The `lifetime` applies only to
-    /// a finished certificate. A constraint also permits subdomains, so the names of the `others` are excluded.
+    /// The issuer of a host with these `names`. The `lifetime` applies only to a finished certificate below a company's
+    /// authority. A constraint also permits subdomains, so the names of the `others` are excluded.
     ///
     /// # Errors
     /// If this authority has expired, or may not sign for these names.
@@ -43,7 +55,7 @@ impl Issuer {
         holder: &Holder,
         names: &BTreeSet<String>,
         others: &BTreeSet<String>,
-        remote: Remote,
+        kind: HostIssuer,
         lifetime: Duration,
     ) -> Result<Issuer, SetupError> {
         let (now, roots) = (SystemTime::now(), self.root_pem());
@@ -57,12 +69,22 @@ impl Issuer {
             parameters.not_after = parameters.not_after.min(self.not_after().into());
             parameters.use_authority_key_identifier_extension = true;
             parameters.extended_key_usages = vec![ServerAuth];
-            parameters.extended_key_usages.extend((remote == Remote::Peer).then_some(ClientAuth));
+            parameters.extended_key_usages.extend((kind == HostIssuer::Peer).then_some(ClientAuth));
             let own = self.certify(&parameters, &key)?;
             let chain = [&own].into_iter().chain(&self.chain).cloned().collect();
             Ok::<_, SetupError>(Issuer { path: self.path.clone(), chain, signer: rcgen::Issuer::new(parameters, key) })
         };
         self.try_server(&names, &roots)?.map_err(|refusal| self.unable(&refusal))?;
+
+        let finished = || {
+            let lifetime = if self.is_generated() { AUTHORITY_LIFETIME } else { lifetime };
+            let parameters = leaf_parameters(&format!("member {}", holder.name), &names, now, lifetime)?;
+            sign(parameters, KeyPair::generate().map_err(SetupError::generate)?)
+        };
+        if kind == HostIssuer::Plain {
+            return finished();
+        }
+
         let key = KeyPair::generate().map_err(SetupError::generate)?;
         let mut parameters = authority_parameters(&suffixed("host authority", &key), now, AUTHORITY_LIFETIME);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -70,10 +92,7 @@ impl Issuer {
         let intermediate = sign(parameters, key)?;
         match intermediate.try_server(&names, &roots)? {
             Ok(()) => Ok(intermediate),
-            Err(Refusal::PathTooLong { .. }) => {
-                let parameters = leaf_parameters(&format!("member {}", holder.name), &names, now, lifetime)?;
-                sign(parameters, KeyPair::generate().map_err(SetupError::generate)?)
-            }
+            Err(Refusal::PathTooLong { .. }) => finished(),
             Err(refusal) => Err(self.unable(&refusal)),
         }
     }

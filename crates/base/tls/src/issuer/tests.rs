@@ -100,7 +100,7 @@ fn a_host_signs_neither_for_a_client_nor_for_another_host_below_a_common_name() 
     let directory = tempfile::tempdir().unwrap();
     let [own, others] = [["m1.db.test", "db.test"], ["m2.db.test", "db.test"]].map(|it| it.map(str::to_owned).into());
     let holder = Holder::parse("host/m1/1").unwrap();
-    let host = authority(None).for_host(&holder, &own, &others, crate::Remote::Client, DAY).unwrap();
+    let host = authority(None).for_host(&holder, &own, &others, HostIssuer::Client, DAY).unwrap();
     let signs = |name: &str| {
         let subject = Subject { hosts: name.split_whitespace().map(str::to_owned).collect(), ..subject() };
         host.issue(&pair(directory.path(), "a"), &subject, SystemTime::now()).is_ok()

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use archive::time::parse_period;
 use clap::ArgMatches;
+use cmdline::archive_flags::refuse_ambiguity;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::spec::arguments;
@@ -18,6 +19,13 @@ pub const LIFETIME: Flag = Flag::text("cert-lifetime", "", "The lifetime of the 
 pub const PREFIX: Flag = Flag::text("prefix", "", "Allow the keys that begin with this");
 pub const READ_ONLY: Flag = Flag::switch("read-only", "Allow only reading them");
 pub const ROOT: Flag = Flag::switch("root", "Allow everything, as Kubernetes needs");
+pub const KEEP_ROLES: Flag = Flag::switch("keep-roles", "Issue a certificate for an existing user, and show its roles");
+pub const REPLACE: Flag =
+    Flag::switch("replace", "Like --keep-roles, but end the user's old certificates and password");
+pub const PLAIN: Flag =
+    Flag::switch("plain-certs", "Give the client ports plain certificates, which members do not renew themselves");
+pub const REHEARSAL: Flag =
+    Flag::switch("rehearsal", "Write a copy for spare hosts, which leaves the original and its archive alone");
 pub const FINISH: Flag = Flag::switch("finish", "Retire the old authorities");
 pub const FORCE: Flag = Flag::switch("force", "Go on although that may cut off members or clients");
 pub const SKIP_CLIENTS: Flag = Flag::switch("skip-clients", "Finish although clients still use old certificates");
@@ -31,6 +39,7 @@ pub const FOR_ETCD: Flag =
 /// `--cert-lifetime` in whole seconds, if it is given.
 pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {
     let Some(text) = non_empty(&LIFETIME, matches)? else { return Ok(None) };
+    refuse_ambiguity(&LIFETIME, matches)?;
     let period = parse_period(&text).filter(|period| tls::ISSUED_LIFETIMES.contains(period));
     let invalid =
         || Failure::arguments(format!("--cert-lifetime {text:?} is not a period from 2s to 3650d, such as 90d"));

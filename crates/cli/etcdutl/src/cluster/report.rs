@@ -8,8 +8,8 @@ use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
 use inspect::words::{count, list};
 use provision::{
-    Access, AddedClient, AddedMember, Admin, Changes, Error, Host, Renewal, Renewed, Rotation, STATE_DIRECTORY, Step,
-    Warning,
+    Access, AddedClient, AddedMember, Admin, Changes, Choices, Error, Existing, Host, Renewal, Renewed, Rotation,
+    STATE_DIRECTORY, Step, Warning,
 };
 use syntax::shell_word;
 
@@ -17,14 +17,14 @@ const COPY_AUTHORITY: &str = "Give each host the files in `authority` of its own
 const COPY_LISTS: &str = "Give each host the lines `initial-cluster` and `initial-cluster-state` of the etcd.yaml in its \
     folder.\n   Give each application its file `endpoints`.";
 
-pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<&str>) -> Result<()> {
+pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], choices: &Choices) -> Result<()> {
     if let Some(advice) = size_advice(hosts.len() as u64) {
         out::warning(&advice);
     }
     let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
-    let mut backup = backup_advice(archive);
-    if archive.is_some() {
+    let mut backup = backup_advice(choices.archive.as_deref());
+    if choices.archive.is_some() && choices.recipients.is_empty() {
         backup += "\nEncrypt the backup before the first start (docs/guides/backup.md, \"Encrypt the archive\").";
     }
     out::line(&format!(
@@ -58,14 +58,28 @@ pub fn restored(
     out::line(&format!(
         "\nWrote {}. The cluster continues at revision {revision}.\n\
          Its folders have all data and give full access. Keep them private.\n{}\n\n\
-         For a rehearsal, do only steps 1 and 2, and keep applications on the old cluster. Otherwise first stop all\n\
-         old members, move their folders aside, and use the new folders from now on.\n\n{}\n\
+         These folders replace the old cluster. First stop all old members, and move their folders aside.\n\
+         If it is to keep running, delete the new folders, and repeat this command with --rehearsal.\n\n{}\n\
          2. Check the cluster:\n\n     \
          . {}\n     etcdctl doctor --production\n\n\
          3. If the members run from copies, delete `data` from the folders here. No host may get this old state later.\n\
          4. {clients}",
         output.display(),
         backup_advice(archive),
+        start_steps(&members),
+        word(&output.join("admin/env")),
+    ))
+}
+
+pub fn rehearsal(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<&str>) -> Result<()> {
+    let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
+    let backup = archive.map_or_else(|| "The copy makes no backup.".to_owned(), |_| backup_advice(archive));
+    out::line(&format!(
+        "\nWrote {}, for a rehearsal. Keep applications on the original cluster.\n\
+         Its folders have all data and give full access. Keep them private.\n{backup}\n\n{}\n\
+         2. Check the copy, in a new shell:\n\n     . {}\n     etcdctl doctor\n\n\
+         3. Afterwards, stop these members, and delete their folders here and on the hosts.",
+        output.display(),
         start_steps(&members),
         word(&output.join("admin/env")),
     ))
@@ -116,21 +130,33 @@ pub fn added_member(admin: &Admin, host: &Host, AddedMember { folder, members }:
 pub fn added_client(
     user: &str,
     access: &Access,
+    existing: Existing,
     uses_gateway: bool,
-    AddedClient { folder, expiry }: &AddedClient,
+    AddedClient { folder, expiry, ends_with_authority, kept_roles }: &AddedClient,
 ) -> Result<()> {
-    let allowed = match access {
-        Access::Read(prefix) => format!("read the keys that begin with {prefix:?}"),
-        Access::ReadWrite(prefix) => format!("read and write the keys that begin with {prefix:?}"),
-        Access::Root => "do everything".to_owned(),
+    let allowed = match (access, kept_roles) {
+        (_, Some(roles)) if roles.is_empty() => "has no role, and may do nothing.".to_owned(),
+        (_, Some(roles)) => format!("keeps these roles:\n  {}", roles.join("\n  ")),
+        (Access::Read(prefix), _) => format!("may read the keys that begin with {prefix:?}."),
+        (Access::ReadWrite(prefix), _) => format!("may read and write the keys that begin with {prefix:?}."),
+        (Access::Root | Access::Unchanged, _) => "may do everything.".to_owned(),
+    };
+    if existing == Existing::Replaced {
+        out::line(&format!(
+            "The old certificates and any old password of {user} have ended. Replace your backup of the admin folder."
+        ))?;
+    }
+
+    let renewal = match ends_with_authority {
+        true => "The authority expires then too, so replace it with `etcdutl cluster rotate`.",
+        false => "`etcdutl cluster renew` issues another.",
     };
     let expiry = time(*expiry);
     let files =
         if uses_gateway { "gateway-cert.pem, gateway-key.pem, the user's password" } else { "cert.pem, key.pem" };
     out::line(&format!(
-        "The user {user} may {allowed}.\nGive the folder {} to the application: ca.pem, {files} and the \
-         endpoints. For etcdctl:\n\n     . {}\n\nThe certificate expires at {expiry}. \
-         `etcdutl cluster renew` issues another.",
+        "The user {user} {allowed}\nGive the folder {} to the application: ca.pem, {files} and the \
+         endpoints. For etcdctl:\n\n     . {}\n\nThe certificate expires at {expiry}. {renewal}",
         folder.display(),
         word(&folder.join("env")),
     ))
@@ -163,12 +189,16 @@ pub fn renewed(renewed: &Renewed, changes: &Changes) -> Result<()> {
         Changes { is_for_etcd: true, .. } => {
             "Copy the `tls` of each host's folder to it, after its Quorate has stopped."
         }
-        _ if !changes.names.is_empty() || renewed.folders.iter().any(is_issued) => COPY_AUTHORITY,
+        _ if changes.makes_plain || !changes.names.is_empty() || renewed.folders.iter().any(is_issued) => {
+            COPY_AUTHORITY
+        }
+        _ if renewed.is_plain => "The certificates of the members need no renewal.",
         _ => "Members renew their own certificates.",
     };
     let has_clients = renewed.folders.iter().any(|(_, it)| matches!(it, Renewal::Certificate { .. }));
     let clients = if has_clients { "Give each client its new files. " } else { "" };
-    out::line(&format!("{}\n{clients}{hosts}", folders(renewed)))
+    let plain = if changes.makes_plain { "These folders now have plain certificates.\n" } else { "" };
+    out::line(&format!("{}\n{plain}{clients}{hosts}", folders(renewed)))
 }
 
 pub fn rotated(step: Step, rotation: Rotation, renewed: &Renewed) -> Result<()> {

@@ -5,8 +5,8 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
 
-use archive::Time;
-use archive::read::{Point, Restored, Source};
+use archive::read::{Archive, Options, Point, Restored, Source};
+use archive::{Location, Time};
 use clap::ArgMatches;
 use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES, ask};
@@ -18,7 +18,7 @@ use cmdline::spec::CommandSpec;
 use inspect::words::{count, duration, list};
 use provision::{Admin, Layout};
 
-use super::flags::{self, ADMIN, ARCHIVE, OUTPUT, non_empty};
+use super::flags::{self, ADMIN, ARCHIVE, OUTPUT, REHEARSAL, non_empty};
 use super::report::{self, failure, warn};
 use crate::archive::{FALLBACK_TTL, REV, TIME, restore_flags};
 
@@ -44,6 +44,7 @@ Examples:
         TIME,
         REV,
         Flag { help: "Back up the restored cluster to this location (default: as before)", ..ARCHIVE },
+        REHEARSAL,
         DRY_RUN,
         YES,
         FALLBACK_TTL,
@@ -68,13 +69,22 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             ),
             other => failure(other),
         })?;
-    let layout = Layout::new(admin.as_ref(), hosts, &output, &warn).map_err(failure)?;
+    let mut layout = Layout::new(admin.as_ref(), hosts, &output, &warn).map_err(failure)?;
+    layout.is_rehearsal = REHEARSAL.is_on(matches);
+    layout.check_addresses(&[]).map_err(failure)?;
     let archive = layout.new_archive(source, non_empty(&ARCHIVE, matches)?.as_deref()).map_err(failure)?;
 
-    let (state, file) = read(source, matches).await?;
-    let target = archive.clone().or_else(|| layout.archive());
+    let progress = Progress::new("listing the archive");
+    let options = archive_flags::options(matches, &progress)?;
+    let (state, file) = read(source, options.clone(), matches).await?;
+    let roles = if file.is_some() { later_roles(source, options, &state, matches).await? } else { Vec::new() };
+    drop(progress);
+
+    layout.check_addresses(&state.urls).map_err(failure)?;
+    let target = archive.clone().or_else(|| layout.archive().filter(|_| !layout.is_rehearsal));
     preview(&state.point, state.keys, &layout, admin.as_ref(), target.as_deref())?;
-    let backup = layout.backup(source, &state, archive, archive_flags::credentials(matches), &warn);
+    let mut backup = layout.backup(source, &state, archive, archive_flags::credentials(matches), &warn);
+    backup.revoke(&roles);
     if DRY_RUN.is_on(matches) {
         return Ok(());
     }
@@ -84,15 +94,34 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let progress = Progress::new("writing the folders");
     let (folders, revision) = layout.write(&backup, Path::new(&snapshot), &warn).map_err(failure)?;
     drop(progress);
+    if layout.is_rehearsal {
+        return report::rehearsal(&output, &layout.hosts, &folders, target.as_deref());
+    }
     report::restored(&output, &layout.hosts, &folders, revision, target.as_deref(), admin.as_ref())
 }
 
 /// The snapshot from an archive is not encrypted. Without a name, it ends with this process, also at a signal.
-async fn read(source: &str, matches: &ArgMatches) -> Result<(Restored, Option<Arc<File>>)> {
-    let ((target, fallback_ttl), progress) = (restore_flags(matches)?, Progress::new("listing the archive"));
-    let mut source =
-        Source::open(source, archive_flags::credentials(matches), archive_flags::options(matches, &progress)?).await?;
+async fn read(source: &str, options: Options, matches: &ArgMatches) -> Result<(Restored, Option<Arc<File>>)> {
+    let (target, fallback_ttl) = restore_flags(matches)?;
+    let mut source = Source::open(source, archive_flags::credentials(matches), options).await?;
     Ok(Box::pin(source.restore(target, fallback_ttl)).await?)
+}
+
+/// A removal can be in any history of the cluster, so `--timeline` does not apply.
+async fn later_roles(source: &str, options: Options, state: &Restored, matches: &ArgMatches) -> Result<Vec<Vec<u8>>> {
+    let options = Options { timeline: None, ..options };
+    let archive = Archive::open(Location::open(source, archive_flags::credentials(matches))?, options).await?;
+
+    let mut all = Vec::new();
+    for roles in archive.later_roles(state).await {
+        match roles {
+            Ok(roles) => all.extend(roles),
+            Err(error) => {
+                out::warning(&format!("recent removals of applications may be missing, so repeat them: {error}"))
+            }
+        }
+    }
+    Ok(all)
 }
 
 fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>, archive: Option<&str>) -> Result<()> {
@@ -114,9 +143,13 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
         count(keys, "key"),
         age.unwrap_or_default(),
         list(&members),
-        archive.unwrap_or("nowhere; add --archive"),
+        archive.unwrap_or(if layout.is_rehearsal { "nowhere" } else { "nowhere; add --archive" }),
     ))?;
-    if admin.is_some() {
+    if point.origin.is_some() {
+        out::line(
+            "Applications stay removed if the archive or the admin folder has their removal. Repeat any other removal.",
+        )?;
+    } else if admin.is_some() {
         out::line("Applications that were removed with this admin folder stay removed. Repeat any other removal.")?;
     }
     point.warnings.iter().chain(&report::size_advice(members.len() as u64)).for_each(|warning| out::warning(warning));

@@ -14,8 +14,9 @@ const COMMANDS: &str = "age-keygen apt cargo chown crictl ctr curl date docker e
     iostat ip journalctl kubeadm kubectl mode mv openssl patronictl podman printf proto rustup scp sha256sum skopeo \
     ssh ssl systemctl timedatectl ulimit";
 
-/// The messages of hyper, of the operating system and of Python.
-const FOREIGN: [&str; 3] = [
+/// The messages of BoringSSL, of hyper, of the operating system and of Python.
+const FOREIGN: [&str; 4] = [
+    "unsupported name constraint type",
     "connection closed before message completed",
     "Connection refused",
     "CA cert does not include key usage extension",

@@ -56,7 +56,7 @@ async fn it_is_restarted_and_ends_with_its_member() {
 }
 
 /// Starts one member with these `archive-args`.
-async fn start_with(title: &str, arguments: &str) -> Setup {
+pub(super) async fn start_with(title: &str, arguments: &str) -> Setup {
     let mut setup = Setup::plan(title, &["127.0.0.1"], "--archive backup").await;
     setup.configure(0, &format!("archive-args: [{arguments}]\n"));
     setup.start_all().await;

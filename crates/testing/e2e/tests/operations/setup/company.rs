@@ -6,8 +6,11 @@ use rcgen::BasicConstraints::{self, Constrained, Unconstrained};
 use rcgen::{CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose};
 use std::fs;
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 use testkit::until;
 use tls::Pair;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 fn authority(name: &str, length: BasicConstraints) -> CertificateParams {
     let mut parameters = mint::named(name);
@@ -106,9 +109,36 @@ async fn a_forced_change_to_a_generated_authority_keeps_the_operator_in_and_can_
     for (title, length) in [("company-left", None), ("company-left-none", Some(0))] {
         let setup = start(title, length, "").await;
         let output = setup.admin("etcdutl cluster rotate --force").await;
-        assert_eq!(output.contains("cannot connect"), length.is_some(), "{output}");
+        assert_eq!(output.contains("cannot connect to a host"), length.is_some(), "{output}");
         setup.expect_access("admin").await;
         setup.update_host(0).await;
         setup.admin("etcdutl cluster rotate --finish").await;
+    }
+}
+
+#[tokio::test]
+async fn plain_certificates_can_be_chosen_and_keep_their_lifetime() {
+    let setup = start("company-plain", Some(1), "--plain-certs --cert-lifetime 6mo").await;
+    let own = mint::issuer(&setup.path("hosts/m1"), "client");
+
+    assert!(tls::Issuer::read(&own.key).expect("an issuer").is_finished());
+    assert_eq!(own.lifetime(), Some(180 * DAY));
+}
+
+#[tokio::test]
+async fn a_certificate_that_ends_with_its_authority_needs_a_rotation() {
+    let mut setup = Setup::plan_with("company-ending", &["127.0.0.1"], |cluster| {
+        let (key, mut parameters) = (KeyPair::generate().expect("a key"), authority("ending", Unconstrained));
+        parameters.not_after = (SystemTime::now() + 9 * DAY).into();
+        let text = parameters.self_signed(&key).expect("a certificate").pem() + &key.serialize_pem();
+        fs::write(cluster.directory.join("ending.pem"), text).expect("a file");
+        "etcdutl cluster init --output cluster --authority ending.pem --plain-certs \"$@\"".to_owned()
+    })
+    .await;
+    setup.start_all().await;
+
+    let added = setup.admin("etcdutl cluster add-client app --prefix /app/").await;
+    for advice in [added, setup.expect_finding("", "client-certificate").await] {
+        assert!(advice.contains("cluster rotate") && !advice.contains("cluster renew"), "{advice}");
     }
 }

@@ -118,9 +118,15 @@ async fn can_serve(pair: &Pair, name: &str, trust: Trust) -> bool {
 
 #[tokio::test]
 async fn a_host_cannot_serve_under_the_name_of_another() {
+    expect_only_own_names("", &["peer"]).await;
+    expect_only_own_names("--cert-lifetime 1y", &["peer", "client"]).await;
+}
+
+/// With these flags of `init`, a host can sign for these ports.
+async fn expect_only_own_names(flags: &str, signs_for: &[&str]) {
     // No member starts, and these names are only compared.
     let names = ["192.0.2.1", "m2.example.test", "192.0.2.3", "m4.example.test"];
-    let setup = Setup::plan("setup-impostor", &names, "").await;
+    let setup = Setup::plan("setup-impostor", &names, flags).await;
     let minted = setup.pair(".");
     for (host, own) in [("hosts/m1", names[0]), ("hosts/m2", names[1])] {
         for (side, name) in ["client", "peer"].into_iter().flat_map(|side| names.map(|name| (side, name))) {
@@ -130,7 +136,7 @@ async fn a_host_cannot_serve_under_the_name_of_another() {
             mint::sign(&mint::issuer(&setup.path(host), side), &subject, &minted);
             let authorities = Some(setup.path(&format!("hosts/m3/authority/{side}-ca.pem")));
             let is_accepted = can_serve(&minted, name, Trust { authorities, ..Trust::default() }).await;
-            assert_eq!(is_accepted, name == own, "{host} as {name} on the {side} port");
+            assert_eq!(is_accepted, name == own && signs_for.contains(&side), "{host} as {name} on the {side} port");
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Clusters from `etcdutl cluster init`. `install/setup.rs` runs the guide's commands on hosts with systemd.
 
+mod archive_settings;
 mod archiver;
 mod certificates;
 mod clients;
 mod company;
+mod existing_users;
 mod expiry;
 mod folders;
 mod hosts;
@@ -12,10 +14,12 @@ mod members;
 mod mint;
 mod names;
 mod operator;
+mod plain;
 #[cfg(feature = "all")]
 mod privileged;
 mod probe;
 mod recovery;
+mod rehearsals;
 mod released;
 mod restores;
 mod revocations;

@@ -7,15 +7,20 @@ use super::hosts::{copy_host, credentials, expect_all_refused};
 use super::{Setup, mint, probe};
 use testkit::project_root;
 
-#[tokio::test]
-async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
-    let folders = project_root().join("crates/testing/e2e/tests/operations/setup/released");
-    let mut setup = Setup::plan_with("setup-released", &["127.0.0.1"], |cluster| {
+/// Plans the member whose folders are in this directory.
+pub(super) async fn plan(directory: &str) -> Setup {
+    let folders = project_root().join("crates/testing/e2e/tests/operations/setup").join(directory);
+    Setup::plan_with("setup-released", &["127.0.0.1"], |cluster| {
         let (client, peer) = (cluster.members[0].client_port, cluster.members[0].peer_port);
         let ports = format!("sed -i 's/:23790/:{client}/; t; s/:23791/:{peer}/' cluster/*/endpoints cluster/m1/*.yaml");
         format!("umask 77; cp -r '{}' cluster; {ports}", folders.display())
     })
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
+    let mut setup = plan("released").await;
     // Like those of the release, these certificates have only a common name.
     setup.page.run("cp -r cluster/app old; cp -r cluster/app gone").await;
     for (user, folder) in [("root", "cluster/admin"), ("app", "old"), ("gone", "gone")] {

@@ -153,3 +153,21 @@ async fn a_repeated_deletion_records_the_revocation_for_a_restore() {
     let (output, ..) = restore(&mut setup, "s.db --admin old/admin").await;
     assert!(output.contains("app is skipped"), "{output}");
 }
+
+#[tokio::test]
+async fn a_revocation_in_the_archive_outlasts_a_restore_with_an_older_admin_folder() {
+    let mut setup = super::archiver::start("setup-older-admin", 1).await;
+    let archived = async |text: &str| {
+        let line = format!("rm -f s.db; etcdutl archive restore backup --output s.db; grep -aq {text} s.db");
+        until("the archive has the roles", async || setup.page.try_run(&line).await.ok()).await;
+    };
+    setup.admin(&format!("{ADD}; etcdctl role add last-role; cp -r cluster older")).await;
+    archived("last-role").await;
+    setup.admin("etcdctl put first 1; etcdctl put second 2; etcdutl cluster remove-client app").await;
+    archived("revoked/client/app").await;
+
+    let (output, ..) = restore(&mut setup, "backup --rev 2 --admin older/admin").await;
+    assert!(output.contains("app is skipped"), "{output}");
+    assert_eq!(setup.admin("etcdctl user list").await, "root\n");
+    expect_revoked(&setup, "older/app").await;
+}

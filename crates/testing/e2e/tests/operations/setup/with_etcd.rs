@@ -20,7 +20,14 @@ async fn etcdctl_accepts_the_certificates_throughout_a_rotation() {
 
 #[tokio::test]
 async fn etcd_takes_over_the_folders_one_by_one() {
-    let mut setup = Setup::start("setup-way-back", 3, "").await;
+    take_over("", "unknown authority").await;
+    // Go applies the usage of a host's authority to the certificates below it.
+    take_over("--cert-lifetime 1y", "incompatible key usage").await;
+}
+
+/// `flags` are those of `init`. etcd logs `refusal_of_host` for a client's certificate that a host has signed.
+async fn take_over(flags: &str, refusal_of_host: &str) {
+    let mut setup = Setup::start("setup-way-back", 3, flags).await;
     let prepare = "etcdutl cluster add-client app --prefix /app/ --gateway
         etcdutl cluster add-client gone --prefix /gone/; etcdutl cluster remove-client gone
         etcdutl cluster renew --for-etcd";
@@ -46,9 +53,8 @@ async fn etcd_takes_over_the_folders_one_by_one() {
     expect_json_access(&setup).await;
     assert!(setup.admin("etcdctl role list").await.contains("quorate/revoked/client/gone/"));
 
-    // Go applies the usage of a host's authority to the certificates below it.
     let (member, minted) = (&setup.cluster.members[0], setup.pair("."));
     mint::client(&setup.path("hosts/m1"), "root", &minted);
     assert!(probe::open(member.client_port, &minted).await.is_err());
-    expect_logged(member, &["incompatible key usage"]).await;
+    expect_logged(member, &[refusal_of_host]).await;
 }

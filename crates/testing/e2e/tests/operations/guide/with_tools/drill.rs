@@ -83,7 +83,7 @@ async fn a_lost_site_returns_to_a_time_then_at_new_addresses_and_then_without_it
 
     // The remaining variants write their folders.
     site.restore(&site.block("Rehearse a restore")).await;
-    site.run("grep -q '^archive-location:.*/mnt/backup/rehearsal' rehearsal/m1/etcd.yaml").await;
+    site.run("test -d rehearsal/m1/data; ! grep ^archive- rehearsal/m1/etcd.yaml").await;
     site.run(&format!("etcdutl archive restore {LOCATION} {IDENTITY} --output backup.db")).await;
     site.run(&format!("{} --yes; test -d restored/m3/data", site.block("Restore a snapshot").trim_end())).await;
 }
@@ -152,7 +152,8 @@ impl Site {
 
     async fn encrypt(&self) {
         self.run(&self.block("Encrypt the archive")).await;
-        let arguments = format!("{}, --retain=30d, --interval=50ms", self.run("cat recipients.txt").await.trim());
+        let arguments =
+            format!("{}\narchive-args: [--retain=30d, --interval=50ms]", self.run("cat recipients.txt").await.trim());
         let line = self.page.blocks("Encrypt the archive", "yaml")[0].replace("age1…", &arguments);
         self.run(&format!("echo '{line}' | tee -a cluster/m?/etcd.yaml cluster/admin/common.yaml")).await;
     }

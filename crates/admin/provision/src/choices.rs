@@ -1,0 +1,40 @@
+//! The options of `init`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use archive::{Recipients, Retain};
+
+use crate::error::{Error, Result};
+
+/// How a new cluster differs from the default.
+#[derive(Debug, Default)]
+pub struct Choices {
+    /// That of the members' certificates. With it, members renew those of the client port too.
+    pub lifetime: Option<Duration>,
+    /// The file of a company's authority for the client port. With it, they do the same.
+    pub authority: Option<PathBuf>,
+    /// Whether the client port has plain certificates in spite of that authority.
+    pub is_plain: bool,
+    /// From `archive_location`.
+    pub archive: Option<String>,
+    /// The retention of the archive.
+    pub retain: Option<Retain>,
+    /// The public keys for which it is encrypted.
+    pub recipients: Vec<String>,
+}
+
+impl Choices {
+    pub(crate) fn check(&self) -> Result<()> {
+        let problem = if self.archive.is_none() && (self.retain.is_some() || !self.recipients.is_empty()) {
+            "--retain and --recipient need --archive".to_owned()
+        } else if self.is_plain && self.lifetime.is_some() && self.authority.is_none() {
+            "plain certificates last as long as a generated authority; omit --cert-lifetime or --plain-certs".to_owned()
+        } else if let Err(error) = Recipients::new(self.recipients.clone(), None) {
+            error.to_string()
+        } else {
+            return Ok(());
+        };
+        Err(Error::Argument(problem))
+    }
+}

@@ -1,0 +1,56 @@
+//! The settings of a member's archiver are obeyed, or their fault is named.
+
+use super::Setup;
+use super::archiver::{expect_archived, start_with};
+use crate::archive::encryption::KEYS;
+
+#[tokio::test]
+async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
+    let (recipient, identity) = KEYS[0];
+    let setup =
+        Setup::start("settings-init", 1, &format!("--archive backup --retain 12h --recipient {recipient}")).await;
+    expect_archived(&setup).await;
+    assert!(setup.expect_finding("", "short-retention").await.contains("12"));
+    setup.refused("etcdutl archive verify backup", "--identity").await;
+
+    setup.admin(&format!("etcdutl cluster restore backup --output new --yes --identity <(echo {identity})")).await;
+    setup.admin("diff <(grep ^archive- cluster/m1/etcd.yaml) <(grep ^archive- new/m1/etcd.yaml)").await;
+
+    for (flags, text) in [
+        ("--archive b --retain 1M", "ambiguous"),
+        ("--cert-lifetime 6M", "ambiguous"),
+        ("--retain 1y", "need --archive"),
+        ("--archive b --recipient=", "is empty"),
+        (&format!("--archive b --recipient {identity}"), "is a secret key"),
+        ("--plain-certs --cert-lifetime 1y", "omit"),
+    ] {
+        setup.refused(&format!("etcdutl cluster init --output other {flags} m1=127.0.0.1"), text).await;
+    }
+}
+
+#[tokio::test]
+async fn an_ambiguous_retention_still_archives_and_is_a_finding() {
+    let setup = start_with("settings-ambiguous", "--retain 1M").await;
+    expect_archived(&setup).await;
+
+    assert!(setup.expect_finding("", "archiver-fails").await.contains("write 1mo for months"));
+    assert!(setup.admin("etcdutl archive prune backup").await.contains("30d"));
+    setup.refused("etcdutl archive prune backup --retain 1M --yes", "ambiguous").await;
+}
+
+#[tokio::test]
+async fn an_unknown_argument_is_named() {
+    let setup = start_with("settings-unknown", "--retian=30d").await;
+    assert!(setup.expect_finding("", "archiver-fails").await.contains("--retian"));
+}
+
+#[tokio::test]
+async fn a_second_list_keeps_the_encryption_and_leaves_the_retention_to_the_operator() {
+    let first = format!("--retain=1s, --recipient, {}, --recipients-file=missing, --retian", KEYS[0].0);
+    let setup = start_with("settings-twice", &format!("{first}]\narchive-args: [--interval=50ms")).await;
+    expect_archived(&setup).await;
+
+    setup.refused("etcdutl archive verify backup", "--identity").await;
+    assert!(setup.expect_finding("", "archiver-fails").await.contains("the last lacks --retain=1s"));
+    assert!(setup.admin("etcdutl archive prune backup").await.contains(" 7d "));
+}
