@@ -5,6 +5,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"os"
 	"strings"
@@ -83,9 +85,20 @@ func members(ctx context.Context, client *clientv3.Client) {
 	}
 }
 
+// Returns nil in plain text.
+func certificates() *tls.Config {
+	if os.Getenv("COMPAT_CACERT") == "" {
+		return nil
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(must(os.ReadFile(os.Getenv("COMPAT_CACERT"))))
+	pair := must(tls.LoadX509KeyPair(os.Getenv("COMPAT_CERT"), os.Getenv("COMPAT_KEY")))
+	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}
+}
+
 func main() {
 	endpoints := strings.Split(os.Getenv("COMPAT_ENDPOINTS"), ",")
-	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second})
+	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: certificates(), DialTimeout: 5 * time.Second})
 	if err != nil {
 		fmt.Println("FAILED connect:", err)
 		os.Exit(1)

@@ -63,7 +63,7 @@ def check(operation, url, session):
     )
     @given(case=operation.as_strategy())
     def check_response(case):
-        response = case.call(url, session=session, timeout=REQUEST_TIMEOUT)
+        response = case.call(url, session=session, verify=session.verify, cert=session.cert, timeout=REQUEST_TIMEOUT)
         if operation.path == STREAM and not response.content:
             return
         case.validate_response(response, checks=CHECKS)
@@ -95,8 +95,13 @@ def main():
     # 64-bit numbers are strings.
     schemathesis.openapi.format("int64", some.integers(-1, 99).map(str) | some.integers(-(2**63), 2**63 - 1).map(str))
     schemathesis.openapi.format("uint64", some.integers(0, 99).map(str) | some.integers(0, 2**64 - 1).map(str))
-    url = "http://" + os.environ["COMPAT_ENDPOINTS"].split(",")[0]
+    url = os.environ["COMPAT_ENDPOINTS"].split(",")[0]
     session = requests.Session()
+    if "COMPAT_CACERT" in os.environ:
+        session.verify = os.environ["COMPAT_CACERT"]
+        session.cert = (os.environ["COMPAT_CERT"], os.environ["COMPAT_KEY"])
+    else:
+        url = "http://" + url
     # Ignore proxy settings from the environment.
     session.trust_env = False
     response = session.get(url + DOCUMENT, timeout=REQUEST_TIMEOUT)

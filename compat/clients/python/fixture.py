@@ -2,8 +2,10 @@
 
 import os
 from dataclasses import dataclass
+from pathlib import Path
 
 import aetcd
+import grpc
 from aetcd import rpc
 
 # Reconnect quickly and detect an unresponsive member.
@@ -15,6 +17,14 @@ OPTIONS = {
     "grpc.keepalive_time_ms": 2000,
     "grpc.keepalive_timeout_ms": 2000,
 }
+SCHEME = "https://" if "COMPAT_CACERT" in os.environ else "http://"
+
+
+def secure_channel(target, options):
+    """Replaces the channel of aetcd, which has no TLS. No certificate matches a list of addresses."""
+    files = [Path(os.environ[name]).read_bytes() for name in ("COMPAT_CACERT", "COMPAT_KEY", "COMPAT_CERT")]
+    options = [*options, ("grpc.default_authority", "127.0.0.1")]
+    return grpc.aio.secure_channel(target, grpc.ssl_channel_credentials(*files), options)
 
 
 @dataclass
@@ -28,7 +38,9 @@ class Fixture:
         def listed(name):
             return [one for one in os.environ.get(name, "").split(",") if one]
 
-        endpoints = listed("COMPAT_ENDPOINTS")
+        if SCHEME == "https://":
+            rpc.insecure_channel = secure_channel
+        endpoints = [one.removeprefix(SCHEME) for one in listed("COMPAT_ENDPOINTS")]
         pids = [int(pid) for pid in listed("COMPAT_PIDS")]
         assert len(endpoints) == len(pids) == 3, "see compat/clients/README.md"
         return Fixture(endpoints, pids, client_of(endpoints))

@@ -1,7 +1,7 @@
 """Member list, status, hashes, alarms and leadership transfer."""
 
 from aetcd import rpc
-from fixture import assert_equal, client_of, refused
+from fixture import SCHEME, assert_equal, client_of, refused
 
 
 async def members(fixture):
@@ -10,7 +10,7 @@ async def members(fixture):
     listed = [member async for member in c.members()]
     assert_equal(len(listed), len(fixture.endpoints), "the number of members")
     urls = sorted(url for member in listed for url in member.client_urls)
-    assert_equal(urls, sorted("http://" + endpoint for endpoint in fixture.endpoints), "the client URLs")
+    assert_equal(urls, sorted(SCHEME + endpoint for endpoint in fixture.endpoints), "the client URLs")
     assert_equal(sorted(member.name for member in listed), ["m1", "m2", "m3"], "the names")
     assert_equal([alarm async for alarm in c.list_alarms()], [], "the alarms")
     await fixture.settle()

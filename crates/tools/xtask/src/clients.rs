@@ -59,7 +59,7 @@ fn require_java() -> Result<()> {
     shell::require("mvn", "maven")
 }
 
-/// Programs that run without TLS: two to cover plain text, and `aetcd`, which has no TLS support.
+/// Programs that cover plain text. They use TLS only with the generated cluster.
 const PLAIN: [&str; 3] = ["go-3.5.0", "python", "openapi"];
 
 /// Programs for a feature that the real etcd lacks: the gateway's OpenAPI description.
@@ -73,9 +73,17 @@ struct Server {
     /// The name in messages.
     name: &'static str,
     program: PathBuf,
+    /// Whether it runs on the folders of `etcdutl cluster init`.
+    is_generated: bool,
 }
 
-/// Runs every program, or those whose name contains `only`, against both servers.
+impl Server {
+    fn title(&self, client: &str) -> String {
+        format!("{client} against {}{}", self.name, if self.is_generated { " from cluster init" } else { "" })
+    }
+}
+
+/// Runs every program, or those whose name contains `only`, against both servers and a generated cluster.
 pub fn run(only: Option<&str>) -> Result<()> {
     let chosen: Vec<&ClientProgram> =
         ALL.iter().filter(|client| only.is_none_or(|part| client.name.contains(part))).collect();
@@ -84,21 +92,23 @@ pub fn run(only: Option<&str>) -> Result<()> {
         bail!("no client matches; available: {}", names.join(", "));
     }
     chosen.iter().try_for_each(|client| (client.require)().with_context(|| format!("the client {}", client.name)))?;
-    let bin = Profile::Dev.programs(&["etcd", "compat-cluster"])?;
-    let ours = Server { name: "Quorate", program: bin.join("etcd") };
+    let bin = Profile::Dev.programs(&["etcd", "etcdutl", "compat-cluster"])?;
+    let ours = Server { name: "Quorate", program: bin.join("etcd"), is_generated: false };
+    let generated = Server { name: "Quorate", program: bin.join("etcd"), is_generated: true };
     let (mut passed, mut failed) = (0, Vec::new());
     for client in chosen {
         let real = if V2.contains(&client.name) {
-            Server { name: "etcd 3.5.1", program: real_etcd::fetch_3_5()?.join("etcd") }
+            Server { name: "etcd 3.5.1", program: real_etcd::fetch_3_5()?.join("etcd"), is_generated: false }
         } else {
-            Server { name: "etcd 3.7.4", program: real_etcd::build_3_7()?.join("etcd") }
+            Server { name: "etcd 3.7.4", program: real_etcd::build_3_7()?.join("etcd"), is_generated: false }
         };
         let started = Instant::now();
         let program = (client.prepare)(&prepare::cache())
             .with_context(|| format!("cannot prepare the client {}", client.name))?;
         let prepared = started.elapsed();
         let servers = if ONLY_OURS.contains(&client.name) { &[&ours][..] } else { &[&ours, &real] };
-        let errors = run_against_all(&bin, client.name, &program, servers)?;
+        let mut errors = run_against_all(&bin, client.name, &program, servers)?;
+        errors.extend(run_against_all(&bin, client.name, &program, &[&generated])?);
         let times = format!(
             "{:.0} s after {:.0} s to prepare",
             (started.elapsed() - prepared).as_secs_f64(),
@@ -129,7 +139,7 @@ fn run_against_all(bin: &Path, name: &str, program: &Command, servers: &[&Server
     });
     let mut errors = Vec::new();
     for (&server, outcome) in servers.iter().zip(outcomes) {
-        let what = format!("{name} against {}", server.name);
+        let what = server.title(name);
         if let Err(error) = rerun_if_inconclusive(&what, outcome?, || run_against(bin, name, server, program)) {
             errors.push(format!("  {error:#}"));
             if server.name != servers[0].name {
@@ -142,13 +152,15 @@ fn run_against_all(bin: &Path, name: &str, program: &Command, servers: &[&Server
 
 /// Runs the program against a new cluster.
 fn run_against(bin: &Path, name: &str, server: &Server, program: &Command) -> Result<Outcome> {
-    let directory = shell::target().join("clients").join(format!("{name} against {}", server.name).replace(' ', "-"));
+    let directory = shell::target().join("clients").join(server.title(name).replace(' ', "-"));
     if directory.exists() {
         fs::remove_dir_all(&directory)?;
     }
     let mut cluster = Command::new(bin.join("compat-cluster"));
     cluster.arg("--etcd").arg(&server.program).arg("--directory").arg(directory);
-    if !PLAIN.contains(&name) {
+    if server.is_generated {
+        cluster.arg("--generated");
+    } else if !PLAIN.contains(&name) {
         cluster.arg("--tls");
     }
     if V2.contains(&name) {

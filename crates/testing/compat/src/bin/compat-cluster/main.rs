@@ -4,6 +4,7 @@
 //! printed and the directory is kept.
 
 mod certificates;
+mod generated;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
@@ -41,6 +42,9 @@ struct Arguments {
     /// Use mutual TLS on all ports
     #[arg(long)]
     tls: bool,
+    /// Use the folders of `etcdutl cluster init`
+    #[arg(long)]
+    generated: bool,
     /// Serve API version 2
     #[arg(long)]
     enable_v2: bool,
@@ -56,7 +60,8 @@ async fn main() -> Result<ExitCode> {
     ensure!(!directory.exists(), "{} already exists", directory.display());
     fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))?;
     let ports = Ports::reserve();
-    let mut members = start(&arguments, &ports)?;
+    let mut members = plan(&arguments, &ports)?;
+    members.iter_mut().try_for_each(Member::try_start)?;
     wait_until_serving(&mut members).await.with_context(|| format!("logs: {}", directory.display()))?;
     let output = directory.join("program.log");
     let status = Process::spawn_logged(&mut program(&arguments.command, &members), &output)?.wait_for(PROGRAM_TIMEOUT);
@@ -85,19 +90,22 @@ async fn main() -> Result<ExitCode> {
     Ok(code)
 }
 
-fn start(arguments: &Arguments, ports: &Ports) -> Result<Vec<Member>> {
+fn plan(arguments: &Arguments, ports: &Ports) -> Result<Vec<Member>> {
+    let version = if arguments.enable_v2 { "--enable-v2=true" } else { PROGRESS_FLAG };
+    let flags = [&FLAGS[..], &["--unsafe-no-fsync=true", version]].concat();
+    if arguments.generated {
+        return generated::plan(&arguments.etcd, &arguments.directory, ports, &flags);
+    }
+
     let files = arguments.tls.then(|| certificates::make(&arguments.directory)).transpose()?;
     let tls = files.as_ref().map(|files| client_tls(&files.authority, &files.client));
     let mut members =
         Member::initial_members(vec![arguments.etcd.clone(); MEMBERS], &arguments.directory, ports, tls.as_ref());
     for member in &mut members {
-        member.disable_syncs();
-        member.flags(&FLAGS);
-        member.flags(&[if arguments.enable_v2 { "--enable-v2" } else { PROGRESS_FLAG }]);
+        member.flags(&flags);
         if let Some(files) = &files {
             member.add_mutual_tls_flags(&files.authority, &files.member);
         }
-        member.try_start()?;
     }
     Ok(members)
 }
