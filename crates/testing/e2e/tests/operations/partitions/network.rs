@@ -4,8 +4,12 @@
 //! caller by the process that owns its socket.
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
+use std::collections::HashSet;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::ops::{Deref, DerefMut};
+use std::sync::Mutex;
+use std::time::Instant;
 use testkit::{Cluster, ELECTIONS};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -15,17 +19,32 @@ use tokio::sync::watch;
 struct Minority {
     numbers: Vec<usize>,
     pids: Vec<u32>,
+    /// When the open files of these processes were last listed, and their names.
+    files: Mutex<(Option<Instant>, HashSet<OsString>)>,
 }
 
 impl Minority {
     /// Whether this connection to the member `to` comes from the other side.
-    fn separates(&self, (caller, relay): (u16, u16), to: usize) -> bool {
+    fn separates(&self, (caller, relay): (u16, u16), accepted: Instant, to: usize) -> bool {
         if self.numbers.is_empty() {
             return false;
         }
-        let is_minority = socket(caller, relay).is_some_and(|name| self.pids.iter().any(|&pid| has_open(pid, &name)));
+        let is_minority = socket(caller, relay).is_some_and(|name| self.has_open(&name, accepted));
         // A socket that was closed during the search may have been on either side.
         is_minority != self.numbers.contains(&to) || socket(caller, relay).is_none()
+    }
+
+    /// One listing serves all connections that were accepted before it. With one for each, the relays fall behind on a
+    /// busy machine, and the timeouts then cause more connections.
+    fn has_open(&self, socket: &str, accepted: Instant) -> bool {
+        let (listed, names) = &mut *self.files.lock().expect("no holder panics");
+        if *listed < Some(accepted) {
+            *listed = Some(Instant::now());
+            let files =
+                self.pids.iter().flat_map(|pid| std::fs::read_dir(format!("/proc/{pid}/fd"))).flatten().flatten();
+            *names = files.flat_map(|file| file.path().read_link()).map(OsString::from).collect();
+        }
+        names.contains(OsStr::new(socket))
     }
 }
 
@@ -46,25 +65,21 @@ fn socket(local: u16, remote: u16) -> Option<String> {
     (response[4..6] == SOCK_DIAG_BY_FAMILY && inode != 0).then(|| format!("socket:[{inode}]"))
 }
 
-fn has_open(pid: u32, socket: &str) -> bool {
-    let mut files = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    files.any(|file| file.path().read_link().is_ok_and(|target| target.as_os_str() == socket))
-}
-
 /// A connection across the partition is silent, and is closed when the partition ends.
 async fn relay(mut from: TcpStream, to: usize, port: u16, mut minority: watch::Receiver<Minority>) -> io::Result<()> {
+    let accepted = Instant::now();
     let ports = (from.peer_addr()?.port(), from.local_addr()?.port());
     let mut member = TcpStream::connect(("127.0.0.1", port)).await?;
     from.set_nodelay(true)?;
     member.set_nodelay(true)?;
     tokio::select! {
         biased;
-        _ = minority.wait_for(|it| it.separates(ports, to)) => {}
+        _ = minority.wait_for(|it| it.separates(ports, accepted, to)) => {}
         copied = tokio::io::copy_bidirectional(&mut from, &mut member) => return copied.map(drop),
     }
     let mut dropped = tokio::io::sink();
     tokio::select! {
-        _ = minority.wait_for(|it| !it.separates(ports, to)) => Ok(()),
+        _ = minority.wait_for(|it| !it.separates(ports, accepted, to)) => Ok(()),
         copied = tokio::io::copy(&mut from, &mut dropped) => copied.map(drop),
     }
 }
@@ -107,7 +122,7 @@ impl Five {
     pub fn cut_off(&self, numbers: &[usize]) {
         let running = numbers.iter().map(|&number| &self.members[number]).filter(|member| member.is_running());
         let pids = running.map(testkit::Member::pid).collect();
-        self.minority.send_replace(Minority { numbers: numbers.to_vec(), pids });
+        self.minority.send_replace(Minority { numbers: numbers.to_vec(), pids, ..Minority::default() });
     }
 
     pub fn heal(&self) {
