@@ -184,7 +184,8 @@ async fn a_paused_leader_does_not_report_a_renewed_lease_as_expired() {
     };
     for renewal in renewals {
         match renewal.expect("no panic") {
-            Ok(renewed) => assert_eq!(renewed.ttl, 4),
+            // A round that outlasts the election timeout is deducted from the TTL (decision 007).
+            Ok(renewed) => assert!((1..=4).contains(&renewed.ttl), "{renewed:?}"),
             Err(error) => assert!(!error.to_string().contains("not found"), "the lease still exists: {error}"),
         }
     }
