@@ -134,7 +134,8 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> Cluster {
     first.flags(&["--listen-client-urls", &urls]);
     let mut init = command::new(ours("etcdutl"));
     command::succeed(
-        init.args(["cluster", "init", "--output=new", "a=127.0.0.1"]).current_dir(&cluster.directory),
+        init.args(["cluster", "init", "--output=new", "--cert-lifetime=24h", "a=127.0.0.1"])
+            .current_dir(&cluster.directory),
         b"",
     );
     first.working_directory = Some(cluster.directory.clone());

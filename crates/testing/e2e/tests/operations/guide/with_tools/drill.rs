@@ -82,7 +82,8 @@ async fn a_lost_site_returns_to_a_time_then_at_new_addresses_and_then_without_it
     assert!(pruned.contains("Nothing has expired") && pruned.matches(" 30d ").count() >= 4, "{pruned}");
 
     // The remaining variants write their folders.
-    site.restore(&site.block("Rehearse a restore")).await;
+    // The cluster has moved to the guide's spare hosts.
+    site.restore(&site.block("Rehearse a restore").replace("10.0.1.", "10.0.0.")).await;
     site.run("test -d rehearsal/m1/data; ! grep ^archive- rehearsal/m1/etcd.yaml").await;
     site.run(&format!("etcdutl archive restore {LOCATION} {IDENTITY} --output backup.db")).await;
     site.run(&format!("{} --yes; test -d restored/m3/data", site.block("Restore a snapshot").trim_end())).await;
