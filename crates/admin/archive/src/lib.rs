@@ -23,7 +23,7 @@ pub mod read;
 mod record;
 mod retention;
 mod scratch;
-pub mod time;
+mod time;
 pub mod write;
 
 pub use codec::{Identities, Recipients};

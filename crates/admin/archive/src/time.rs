@@ -1,10 +1,10 @@
-//! Times and periods, as objects record them and as people type them.
+//! Times, as objects record them and as people type them.
 
 use std::fmt;
 use std::time::Duration;
 
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Span, SpanRelativeTo, Timestamp, civil};
+use jiff::{Timestamp, civil};
 
 use crate::Error;
 
@@ -73,32 +73,6 @@ impl fmt::Display for Time {
     }
 }
 
-/// Parses a positive period such as `90s`, `1h30m`, `7d` or `6 months`. A day has 24 hours, a month 30 days, and a year
-/// 365. Where months are plausible, check [`with_months`] first.
-pub fn parse_period(text: &str) -> Option<Duration> {
-    let span = span(text)?;
-    let days = i64::from(span.get_years()) * 365 + i64::from(span.get_months()) * 30 + i64::from(span.get_days());
-    exact(span.years(0).months(0).try_days(days).ok()?)
-}
-
-/// The text with `mo` in place of a unit that may mean months, although it is read as minutes: `1M` or `1y6m`.
-pub fn with_months(text: &str) -> Option<String> {
-    let (before, after) = text.split_once(['M', 'm']).filter(|(_, after)| !after.starts_with(char::is_alphabetic))?;
-    let is_doubtful = text[before.len()..].starts_with('M') || before.contains(['y', 'Y']);
-    // Larger units come first, so this is no period if the unit follows days or hours.
-    Some(format!("{before}mo{after}")).filter(|months| is_doubtful && span(months).is_some())
-}
-
-fn span(text: &str) -> Option<Span> {
-    text.trim().to_lowercase().parse().ok()
-}
-
-/// `None` if the span has months or years, or is not positive.
-fn exact(span: Span) -> Option<Duration> {
-    let period = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
-    Duration::try_from(period).ok().filter(|period| !period.is_zero())
-}
-
 fn is_relative(text: &str) -> bool {
     text.trim_end().to_uppercase().ends_with("AGO")
 }
@@ -111,11 +85,10 @@ fn parse(text: &str, now: Time, local: &TimeZone) -> Result<Time, Error> {
     };
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ").to_uppercase();
     if let Some(period) = words.strip_suffix(" AGO") {
-        if with_months(text.trim()).is_some() {
+        if period::with_months(text.trim()).is_some() {
             return Err(Error::Argument(format!("{text:?} is ambiguous: write m for minutes, or give a date")));
         }
-        return span(period)
-            .and_then(exact)
+        return period::parse_exact(period)
             .map(|period| now.minus(period))
             .filter(|time| time.0 > 0)
             .map(Time::floor)
@@ -186,26 +159,6 @@ mod tests {
         }
         for text in ["2026-10-25 02:30", "2026-03-29 02:30"] {
             assert!(parsed(text).unwrap_err().to_string().contains("add the offset"), "{text}");
-        }
-    }
-
-    #[test]
-    fn periods_have_a_unit_and_are_positive() {
-        assert_eq!(parse_period("7d"), Some(Duration::from_secs(7 * 86400)));
-        assert_eq!(parse_period("1h30m"), Some(Duration::from_secs(5400)));
-        assert_eq!(["7", "0s", "-1h", "-1mo"].map(parse_period), [None; 4]);
-        for (text, days) in [("6mo", 180), ("1 Month", 30), ("1y", 365), ("1y 1mo 1w 1d", 403), ("P1M", 30)] {
-            assert_eq!(parse_period(text), Some(Duration::from_secs(days * 86400)), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_unit_that_may_mean_months_is_noticed() {
-        for (text, months) in [("1M", "1mo"), ("12 M", "12 mo"), ("1y6m", "1y6mo"), ("1M15d", "1mo15d")] {
-            assert_eq!(with_months(text).as_deref(), Some(months));
-        }
-        for text in ["1m", "1H30M", "1MO", "5MS", "1 MIN", "1y6mo", "PT1M", "M", "7D"] {
-            assert_eq!(with_months(text), None, "{text}");
         }
         assert!(parsed("1M ago").unwrap_err().to_string().contains("ambiguous"));
     }

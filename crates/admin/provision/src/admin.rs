@@ -211,7 +211,7 @@ impl Admin {
 
     /// The lifetime of the certificates that the operator issues for hosts.
     pub(crate) fn host_lifetime(&self) -> Duration {
-        let given = self.common().ok().and_then(|it| archive::time::parse_period(it.get("issued-cert-lifetime")?));
+        let given = self.common().ok().and_then(|it| period::parse(it.get("issued-cert-lifetime")?));
         given.filter(|it| tls::ISSUED_LIFETIMES.contains(it)).unwrap_or(LIFETIME_DEFAULT)
     }
 

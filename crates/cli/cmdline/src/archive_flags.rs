@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use archive::read::Options;
-use archive::time::{parse_period, with_months};
 use archive::{Credentials, Identities, Retain};
 use clap::ArgMatches;
 use syntax::shell_word;
@@ -79,16 +78,16 @@ pub fn longest_retain(matches: &ArgMatches) -> Result<Option<Retain>> {
         return Ok(Some(Retain::Forever));
     }
 
-    let months = with_months(&text).and_then(|text| parse_period(&text));
+    let months = period::with_months(&text).and_then(|text| period::parse(&text));
     let invalid =
         || Failure::arguments(format!("--retain {text:?} is not a period: give one such as 12h, 7d, 6mo or forever"));
-    Ok(Some(Retain::For(months.or_else(|| parse_period(&text)).ok_or_else(invalid)?)))
+    Ok(Some(Retain::For(months.or_else(|| period::parse(&text)).ok_or_else(invalid)?)))
 }
 
 /// A message, if the period of a flag may mean minutes or months.
 pub fn ambiguity(flag: &Flag, matches: &ArgMatches) -> Option<String> {
     let text = flag.value(matches);
-    let months = with_months(&text)?;
+    let months = period::with_months(&text)?;
     let minutes = months.replacen("mo", "min", 1);
     Some(format!("--{} {text} is ambiguous: write {months} for months, or {minutes} for minutes", flag.name))
 }
@@ -101,7 +100,7 @@ pub fn refuse_ambiguity(flag: &Flag, matches: &ArgMatches) -> Result<()> {
 /// The value of a flag that takes a period.
 pub fn period(flag: &Flag, matches: &ArgMatches) -> Result<Duration> {
     let text = flag.value(matches);
-    parse_period(&text).ok_or_else(|| {
+    period::parse(&text).ok_or_else(|| {
         Failure::arguments(format!("--{} {text:?} is not a period: give one such as 30s, 12h or 7d", flag.name))
     })
 }

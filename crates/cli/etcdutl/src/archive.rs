@@ -5,7 +5,6 @@ mod prune;
 use std::path::{Path, PathBuf};
 
 use archive::read::{Archive, Listing, Range, Restored, Target, Verified};
-use archive::time::parse_period;
 use archive::{Location, Time};
 use clap::ArgMatches;
 use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, READING, TEMP_DIR, TIMELINE, given};
@@ -110,7 +109,7 @@ pub fn restore_flags(matches: &ArgMatches) -> Result<(Target, std::time::Duratio
         (None, Some(revision)) => Target::Revision(revision),
         (None, None) => Target::Newest,
     };
-    let fallback_ttl = parse_period(&FALLBACK_TTL.value(matches)).filter(|ttl| ttl.as_secs() < 9_000_000_000);
+    let fallback_ttl = period::parse(&FALLBACK_TTL.value(matches)).filter(|ttl| ttl.as_secs() < 9_000_000_000);
     let fallback_ttl = fallback_ttl.ok_or_else(|| Failure::arguments("--fallback-ttl needs a period such as 5m"))?;
     Ok((target, fallback_ttl))
 }

@@ -2,7 +2,6 @@
 
 use super::bootstrap::{check_unused, credentials};
 use archive::read::{Options, Source, Target};
-use archive::time::parse_period;
 use archive::{Identities, Location, Time};
 use config::{Config, InitialRestore};
 use quorate::program::Backup;
@@ -23,7 +22,7 @@ pub(crate) async fn read(config: &Config, restore: &InitialRestore) -> Result<Ba
     if restore.identity_file.is_some() && !super::encrypts(config) {
         return Err(UNENCRYPTED.into());
     }
-    let fallback_ttl = parse_period(etcdutl::FALLBACK_TTL.default).expect("the default is a period");
+    let fallback_ttl = period::parse(etcdutl::FALLBACK_TTL.default).expect("the default is a period");
     let target = restore.time.as_deref().map(Time::parse).transpose()?.map_or(Target::Newest, Target::Time);
     let temp_dir = config.archive_args.iter().find_map(|word| word.strip_prefix("--temp-dir="));
     let options = Options {

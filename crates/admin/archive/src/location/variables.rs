@@ -5,7 +5,6 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::Error;
-use crate::time::parse_period;
 
 /// The variables of this process.
 pub struct Variables {
@@ -33,7 +32,7 @@ impl Variables {
     }
 
     pub fn period(&self, name: &str) -> Result<Option<Duration>, Error> {
-        let parse = |text: &str| parse_period(text).or_else(|| parse_period(&format!("{text}s")));
+        let parse = |text: &str| period::parse(text).or_else(|| period::parse(&format!("{text}s")));
         self.get(name).map(|text| parse(text).ok_or_else(|| self.invalid(name, "a period such as 30s"))).transpose()
     }
 

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use archive::time::parse_period;
 use clap::ArgMatches;
 use cmdline::archive_flags::refuse_ambiguity;
 use cmdline::fail::{Failure, Result};
@@ -40,7 +39,7 @@ pub const FOR_ETCD: Flag =
 pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {
     let Some(text) = non_empty(&LIFETIME, matches)? else { return Ok(None) };
     refuse_ambiguity(&LIFETIME, matches)?;
-    let period = parse_period(&text).filter(|period| tls::ISSUED_LIFETIMES.contains(period));
+    let period = period::parse(&text).filter(|period| tls::ISSUED_LIFETIMES.contains(period));
     let invalid =
         || Failure::arguments(format!("--cert-lifetime {text:?} is not a period from 2s to 3650d, such as 90d"));
     Ok(Some(Duration::from_secs(period.ok_or_else(invalid)?.as_secs())))

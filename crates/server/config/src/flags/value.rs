@@ -25,7 +25,7 @@ pub enum Kind {
     Uint32,
     /// A Go duration such as `1h30m`, `100ms`, `0`.
     Duration,
-    /// The same, or a whole number with the unit `d`, `w`, `mo` (30 days) or `y` (365 days).
+    /// The same, or a period as `etcdutl cluster` reads it, such as `90d` or `1y6mo`.
     Period,
     /// Comma-separated URLs, sorted and deduplicated. An empty string selects the default.
     Urls,
@@ -33,7 +33,7 @@ pub enum Kind {
     Origins,
     /// Comma-separated words.
     List,
-    /// Comma-separated arguments of the archiver.
+    /// Comma-separated words for the archiver. The earlier values of a repeated flag are kept.
     Arguments,
     /// One of these words.
     OneOf(&'static [&'static str]),
@@ -94,11 +94,10 @@ impl Kind {
                 _ => Err(Invalid::Range.into()),
             },
             Kind::Duration => Ok(Value::Duration(Duration::parse(text).map_err(|_| ValueError::Syntax)?.0)),
-            Kind::Period => {
-                let hours = |(unit, days)| Some(i64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * days * 24);
-                let long: Option<i64> = [("d", 1_i64), ("w", 7), ("mo", 30), ("y", 365)].into_iter().find_map(hours);
-                Kind::Duration.parse(&long.map_or_else(|| text.to_owned(), |hours| format!("{hours}h")))
-            }
+            Kind::Period => Kind::Duration.parse(text).or_else(|error| {
+                let period = period::parse(text).filter(|_| period::with_months(text).is_none()).ok_or(error)?;
+                Ok(Value::Duration(i64::try_from(period.as_nanos()).map_err(|_| Invalid::Range)?))
+            }),
             Kind::Arguments => Ok(Value::List(arguments::split(text.split(',').map(str::trim)))),
             Kind::Urls if text.is_empty() => Ok(Value::Urls(None)),
             Kind::Origins if matches!(text, "" | "*") => Ok(Value::Urls(None)),

@@ -317,10 +317,10 @@ fn durations_use_go_syntax() {
 
 #[test]
 fn a_lifetime_can_have_days_months_and_years() {
-    for (text, hours) in [("90d", "2160h"), ("6mo", "4320h"), ("1y", "8760h"), ("60m", "1h")] {
+    for (text, hours) in [("90d", "2160h"), ("6mo", "4320h"), ("1y", "8760h"), ("1y 6mo", "13080h"), ("60m", "1h")] {
         assert_eq!(Kind::Period.parse(text).unwrap(), Kind::Duration.parse(hours).unwrap());
     }
-    assert!(["1M", "-1d", "4000000000y"].iter().all(|text| Kind::Period.parse(text).is_err()));
+    assert!(["1M", "1y6m", "-1d", "300y", "4000000000y"].iter().all(|text| Kind::Period.parse(text).is_err()));
 }
 
 #[test]
