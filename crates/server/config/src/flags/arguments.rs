@@ -1,4 +1,4 @@
-//! The value of `--archive-args`: the arguments of another program, as a list.
+//! The values of `--archive-args` and `--archive-recipient`: the arguments of another program, as a list.
 
 /// Separates the lists of a setting that is given several times. [`split`] never returns it.
 pub const SEPARATOR: String = String::new();

@@ -100,7 +100,9 @@ impl Settings {
                 {
                     replaced.extend(value(flag, &entry.node).ok().flatten().map(|value| (flag, value)));
                 }
-                self.warn("duplicate key in the configuration file", entry.line, &key, &advice);
+                if !key.eq_ignore_ascii_case("archive-recipient") {
+                    self.warn("duplicate key in the configuration file", entry.line, &key, &advice);
+                }
                 continue;
             }
             let inner = format!("{}.", key.to_ascii_lowercase());

@@ -391,7 +391,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "removal-delay", Duration, "0s", "When this member is asked to remove itself, it first serves for this long while /readyz fails, so that load balancers drop it. The request needs a longer timeout."),
     works(Features, "archive-location", Text, "", "Back up continuously to this directory or bucket (s3://, gs:// or az://). One member at a time runs 'etcdctl archive run'; give all the same value."),
     works(Features, "archive-retain", Text, "", "How far back every state in --archive-location stays restorable, such as 30d, 6mo or forever (default: as recorded, or 7d for a new archive)."),
-    works(Features, "archive-recipient", List, "", "Comma-separated list of the public keys of age (age1...) for which the archive is encrypted."),
+    works(Features, "archive-recipient", Arguments, "", "Comma-separated list of the public keys of age (age1...) for which the archive is encrypted."),
     works(Features, "archive-args", Arguments, "", "Comma-separated list of further arguments of 'etcdctl archive run', such as --interval=1s."),
     works(Features, "archive-exclusive", Bool, "false", "No other cluster uses --archive-location, so refuse to begin an empty cluster if it has any data or cannot be read."),
     works(Features, "initial-restore-from", Text, "", "Begin a new cluster with the data of this archive or snapshot file, once. All members need it, and also an unused --archive-location, --strict-first-start, --auto-rejoin and --auto-promote-learners."),

@@ -27,6 +27,7 @@ pub(super) fn arguments(values: &Values) -> Result<Vec<String>, String> {
         words.push(format!("--retain={}", values.text("archive-retain")));
     }
 
+    // As with age itself, each of several settings counts.
     let recipients = list(values, "archive-recipient");
     // An unset variable must not turn encryption off.
     if recipients.is_empty() && values.is_given("archive-recipient") {
@@ -58,6 +59,8 @@ mod tests {
             ("archive-args: [--retain, 30d, '--password= a --b']", ["", "--retain|30d|--password= a --b"]),
             ("archive-args: [--recipient=a]\narchive-args: [--retain=1y]", ["--recipient=a", "--retain=1y"]),
             ("archive-args: [--retain, 1y]\narchive-args: [--b]\narchive-args:", ["--retain|1y|--b", ""]),
+            ("archive-recipient: a\narchive-recipient: [b, c]", ["", "--recipient=a|--recipient=b|--recipient=c"]),
+            ("archive-recipient: a\narchive-recipient:", ["", "--recipient=a"]),
             ("archive-retain: 6mo\narchive-recipient: [a, b]", ["", "--retain=6mo|--recipient=a|--recipient=b"]),
         ] {
             assert_eq!(read(&["--config-file=f"], lines).unwrap(), expected, "{lines}");
@@ -65,6 +68,8 @@ mod tests {
 
         let twice = ["--archive-location=b", "--archive-args=--recipient a", "--archive-args=--retain=1d"];
         assert_eq!(read(&twice, "").unwrap(), ["--recipient=a", "--retain=1d"]);
+        let twice = ["--archive-location=b", "--archive-recipient=a", "--archive-recipient=b"];
+        assert_eq!(read(&twice, "").unwrap(), ["", "--recipient=a|--recipient=b"]);
     }
 
     #[test]
