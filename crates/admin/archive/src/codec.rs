@@ -1,14 +1,16 @@
 //! Turns content into an object and back: zstd, then optionally age, then the hash in the name.
 
+use std::collections::HashSet;
+use std::fmt::Display;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use age_core::format::{FileKey, Stanza};
 use aws_lc_rs::hmac;
 use bytes::Bytes;
 
 use crate::Error;
-use crate::messages::KvHash;
 use crate::name::{Label, Name, TimelineId};
 
 /// The fastest regular level. Higher ones gain little on keys and values.
@@ -17,6 +19,8 @@ const LEVEL: i32 = 1;
 const CONTENT_BYTES_MAX: u64 = 1 << 30;
 const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
 const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
+/// The type of the stanza with a note. Readers of age files ignore the types that they do not know.
+const NOTE_STANZA: &str = "quorate-digest";
 
 /// The public keys for which objects are encrypted. Without any, they are not.
 #[derive(Clone, Default)]
@@ -46,7 +50,7 @@ impl Recipients {
         let recipients =
             Recipients { keys: keys.iter().enumerate().map(parse).collect::<Result<_, _>>()?, text: keys.concat() };
         if !keys.is_empty() {
-            recipients.encryptor().map_err(|error| Error::Argument(format!("cannot encrypt: {error}")))?;
+            recipients.encryptor(None).map_err(|error| Error::Argument(format!("cannot encrypt: {error}")))?;
         }
         Ok(recipients)
     }
@@ -56,23 +60,37 @@ impl Recipients {
         self.keys.is_empty()
     }
 
-    /// Stands for a hash in a record, which is not encrypted. With the hash itself, a reader of the location could test
+    /// Stands for a hash in a place that is not encrypted. With the hash itself, a reader of the location could test
     /// guesses of the data. This needs the recipients too, and no object reveals them.
-    pub(crate) fn digest(&self, timeline: &TimelineId, hash: KvHash) -> u64 {
+    pub(crate) fn conceal(&self, timeline: &TimelineId, hash: impl Display) -> u64 {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.text.as_bytes());
-        let message = format!("{} {} {} {}", timeline.name, hash.revision, hash.compacted, hash.hash);
-        let tag = hmac::sign(&key, message.as_bytes());
+        let tag = hmac::sign(&key, format!("{} {hash}", timeline.name).as_bytes());
         u64::from_le_bytes(*tag.as_ref().first_chunk().expect("a tag has 32 bytes"))
     }
 
-    fn encryptor(&self) -> Result<age::Encryptor, age::EncryptError> {
-        age::Encryptor::with_recipients(self.keys.iter().map(|key| &**key as &dyn age::Recipient))
+    fn encryptor(&self, note: Option<u64>) -> Result<age::Encryptor, age::EncryptError> {
+        let (first, others) = self.keys.split_first().ok_or(age::EncryptError::MissingRecipients)?;
+        let first = WithNote { recipient: &**first, note };
+        let others = others.iter().map(|key| &**key as &dyn age::Recipient);
+        age::Encryptor::with_recipients(std::iter::once(&first as &dyn age::Recipient).chain(others))
     }
 
     pub(crate) fn seal(&self, timeline: &TimelineId, label: Label, content: &[u8]) -> (Name, Bytes) {
+        self.seal_with_digest(timeline, label, content, None)
+    }
+
+    /// An encrypted object gets the concealed digest as its [note](note_of), because an archiver has no secret key.
+    pub(crate) fn seal_with_digest(
+        &self,
+        timeline: &TimelineId,
+        label: Label,
+        content: &[u8],
+        digest: Option<u64>,
+    ) -> (Name, Bytes) {
         let mut object = zstd::bulk::compress(content, LEVEL).expect("compression in memory does not fail");
         if !self.keys.is_empty() {
-            let encryptor = self.encryptor().expect("the recipients were checked");
+            let note = digest.map(|digest| self.conceal(timeline, digest));
+            let encryptor = self.encryptor(note).expect("the recipients were checked");
             let encrypted = encryptor.wrap_output(Vec::with_capacity(object.len() + object.len() / 1024 + 4096));
             let encrypted = encrypted.and_then(|mut writer| writer.write_all(&object).and_then(|()| writer.finish()));
             object = encrypted.expect("encryption in memory does not fail");
@@ -80,6 +98,30 @@ impl Recipients {
         object.shrink_to_fit();
         (Name::of(timeline, label, !self.keys.is_empty(), &object), object.into())
     }
+}
+
+/// Adds a stanza with a note to those of a recipient. As a recipient of its own, it would need their labels.
+struct WithNote<'a> {
+    recipient: &'a dyn age::Recipient,
+    note: Option<u64>,
+}
+
+impl age::Recipient for WithNote<'_> {
+    fn wrap_file_key(&self, file_key: &FileKey) -> Result<(Vec<Stanza>, HashSet<String>), age::EncryptError> {
+        let (mut stanzas, labels) = self.recipient.wrap_file_key(file_key)?;
+        if let Some(note) = self.note {
+            stanzas.push(Stanza { tag: NOTE_STANZA.to_owned(), args: vec![format!("{note:016x}")], body: Vec::new() });
+        }
+        Ok((stanzas, labels))
+    }
+}
+
+/// The number in the header of an encrypted object, which can be read without a key.
+pub(crate) fn note_of(object: &[u8]) -> Option<u64> {
+    let lines = object.split(|byte| *byte == b'\n').map_while(|line| str::from_utf8(line).ok());
+    let mut header = lines.take_while(|line| !line.starts_with("---"));
+    let note = header.find_map(|line| line.strip_prefix("-> ")?.strip_prefix(NOTE_STANZA))?;
+    u64::from_str_radix(note.trim(), 16).ok()
 }
 
 /// The secret keys with which objects are decrypted.
@@ -202,6 +244,20 @@ mod tests {
         assert!(matches!(other.open(&name, &object[1..]), Err(Error::Object { .. })));
         let moved = Name { timeline: TimelineId::new(2, Time(1)), ..name };
         assert!(matches!(key.open(&moved, &object), Err(Error::Object { .. })));
+    }
+
+    #[test]
+    fn a_digest_can_be_compared_only_with_the_recipients() {
+        let key = age::pq::Identity::generate();
+        let keys = [&key, &age::pq::Identity::generate()].map(|key| key.to_public().to_string());
+        let [both, one] = [&keys[..], &keys[..1]].map(|keys| Recipients::new(keys.to_vec(), None).unwrap());
+        let timeline = TimelineId::new(1, Time(1));
+
+        let (name, object) = both.seal_with_digest(&timeline, Label::Index(0), b"content", Some(7));
+        assert_eq!(note_of(&object), Some(both.conceal(&timeline, 7)));
+        assert_ne!(note_of(&object), Some(one.conceal(&timeline, 7)));
+        assert_eq!(identities(key.to_string().expose_secret()).unwrap().open(&name, &object).unwrap(), "content");
+        assert_eq!(note_of(&seal(&keys).1), None);
     }
 
     #[test]

@@ -73,7 +73,8 @@ impl Catalog {
     /// Reads the newest record of each timeline that no other one includes. Returns why some cannot be read. Their
     /// retention is then unknown.
     pub async fn read_records(&mut self, location: &Location) -> Result<Vec<String>, Error> {
-        let (mut read, mut problems) = (Vec::<&Timeline>::new(), Vec::new());
+        let mut read = Vec::<&Timeline>::new();
+        let mut problems = Vec::new();
         for timeline in self.timelines.values_mut().rev() {
             let Some(last) = timeline.records.last().filter(|_| !read.iter().any(|it| it.includes(timeline))) else {
                 continue;

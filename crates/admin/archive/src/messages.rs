@@ -1,5 +1,7 @@
 //! The content of chunks and manifests, as protobuf messages. `docs/format.md` has their definitions.
 
+use std::fmt;
+
 use bytes::Bytes;
 use prost::Message;
 use store::reply::key_value::KeyValueRef;
@@ -44,6 +46,9 @@ pub struct Header {
     /// `auth` was asked for after this revision. Users can have changed unnoticed before a later one.
     #[prost(int64, tag = "8")]
     pub auth_covers: i64,
+    /// Of all keys at the chunk's revision. Only a timeline that has begun without a lineage has it.
+    #[prost(fixed64, optional, tag = "9")]
+    pub digest: Option<u64>,
 }
 
 /// The revisions since the previous mark were written between two times, in milliseconds.
@@ -77,6 +82,13 @@ pub struct KvHash {
     pub compacted: i64,
     #[prost(uint32, tag = "3")]
     pub hash: u32,
+}
+
+/// As it is [concealed](crate::Recipients::conceal) for a record.
+impl fmt::Display for KvHash {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} {} {}", self.revision, self.compacted, self.hash)
+    }
 }
 
 /// Changes with users and roles. Enabling authentication does not raise the revision.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::catalog::{Catalog, Timeline};
 use crate::location::{Indexes, Undeleted};
 use crate::name::{BLOCK, Label, Name, ROOT};
-use crate::retention::{Expired, Expiry, retention};
+use crate::retention::{Expired, Expiry, Kinship, retention};
 use crate::{Error, Location, Retain, Time};
 
 /// The most objects of one request, as in S3.
@@ -74,15 +74,17 @@ impl Plan {
         for timeline in catalog.timelines.values_mut().filter(|it| chosen.contains(&it.id)) {
             retain.into_iter().for_each(|retain| timeline.record.get_or_insert_default().set_retain(retain));
         }
-        let (all, age) = (catalog.heads(), |_: &Timeline, time| now.since(time));
+
+        let all = catalog.heads();
+        let age = |_: &Timeline, time| now.since(time);
         let applied = |head: &Timeline| retain.unwrap_or_else(|| retention(&catalog, &all, head, &age));
         // After the loss of a site, its last history looks abandoned too. A wrong clock or an empty cluster can make
         // another one look more recent, so the highest revision of all, and of that one's cluster id, also stay unless
         // they are named.
         let restorable = || catalog.spans().map(|span| span.timeline);
         let recent = restorable().filter(|it| it.active() <= now).max_by_key(|it| it.active());
-        let (newest, rank) =
-            (recent.map(Timeline::active).unwrap_or_default(), |it: &&Timeline| (it.last_revision(), it.active()));
+        let newest = recent.map(Timeline::active).unwrap_or_default();
+        let rank = |it: &&Timeline| (it.last_revision(), it.active());
         let twins = || restorable().filter(|it| recent.is_some_and(|recent| recent.id.cluster == it.id.cluster));
         let highest = if id.is_none() || chosen.len() > 1 {
             [restorable().max_by_key(rank), twins().max_by_key(rank)]
@@ -97,7 +99,9 @@ impl Plan {
             let is_last = members(head).iter().any(|it| (newest..=now).contains(&it.active()));
             chosen.contains(&head.id) && is_expired && !is_last && !highest.iter().flatten().any(|it| head.includes(it))
         };
-        let (mut expiry, mut heads) = (Expiry::new(&catalog, None, &age), all.clone());
+
+        let mut expiry = Expiry::new(&catalog, None, &age, &|_| Kinship::Linked);
+        let mut heads = all.clone();
         let kept: Vec<&Timeline> = heads.iter().copied().filter(|head| !is_abandoned(head)).collect();
         heads.retain(|head| chosen.contains(&head.id));
         for timeline in catalog.timelines.values() {
@@ -148,7 +152,8 @@ impl Plan {
 
 /// Deletes the expired objects of a catalog, and returns their number. It goes on after an error, and returns the first.
 pub(crate) async fn delete(location: &Location, catalog: &Catalog, expiry: &Expiry) -> Result<u64, Error> {
-    let (mut deleted, mut errors) = (0, Vec::new());
+    let mut deleted = 0;
+    let mut errors = Vec::new();
     for timeline in catalog.timelines.values() {
         let mut names = timeline.objects().map(|(name, _)| name).filter(|name| expiry.covers(name)).peekable();
         let mut remaining = Vec::<Name>::new();

@@ -76,7 +76,7 @@ pub struct Record {
     /// timelines after a restart.
     #[prost(bool, tag = "10")]
     pub has_neighbours: bool,
-    /// The [digest](crate::Recipients::digest) of the last hash of all keys, or 0. Only an encrypted timeline without a
+    /// The last hash of all keys, [concealed](crate::Recipients::conceal), or 0. Only an encrypted timeline without a
     /// lineage has one.
     #[prost(fixed64, tag = "11")]
     pub digest: u64,
@@ -107,7 +107,7 @@ pub struct Other {
 pub enum Link {
     /// They may be two histories.
     Separate,
-    /// The cluster of the later one has all writes of the earlier one.
+    /// The cluster of the later one has had the last state of the earlier one.
     Succeeded,
     /// The earlier one has the period of the later one.
     Included,

@@ -3,13 +3,16 @@
 //! 1. An object expires when no time within its recorded period needs it, or within a longer one that was recorded
 //!    later. Any archiver of its cluster, or of a restore of that cluster, then removes it.
 //! 2. The newest state of a history never expires. A timeline is a history of its own until an archiver proves that its
-//!    cluster has all writes of that timeline.
+//!    cluster has had the last state of that timeline.
 //! 3. Only `prune`, or the same archiver after a restart, shortens a recorded period.
+//!
+//! [`rules`] has them as tables.
 //!
 //! A clock can be wrong, so ages are measured, and never computed from two dates. Each archiver notes when it has first
 //! seen a timeline, and the next one adds its own time to that. Time without an archiver does not count.
 
 mod expiry;
+mod rules;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +20,8 @@ use std::cmp::Ordering::{Equal, Greater, Less};
 use std::time::Duration;
 
 pub use self::expiry::{Expired, Expiry, retention};
+use self::rules::{Change, Writer};
+pub use self::rules::{Kinship, Proof};
 use crate::catalog::{Catalog, Timeline};
 use crate::name::TimelineId;
 use crate::record::{Link, Other, Record};
@@ -30,23 +35,12 @@ pub struct Observer<'a> {
     pub given: Option<Retain>,
     /// Whether that flag can be read in two ways. Nothing is shortened or removed then.
     pub is_ambiguous: bool,
-    /// Whether its cluster provably has all writes of a timeline.
-    pub has_writes: &'a dyn Fn(&Timeline) -> bool,
+    /// What shows that its cluster continues a timeline.
+    pub proof: &'a dyn Fn(&Timeline) -> Proof,
     /// Whether the process that has written a record still runs on this machine.
     pub is_running: &'a dyn Fn(&Record) -> bool,
     /// Whether the location is full. No timeline can grow then, so waiting for one would show nothing.
     pub is_full: bool,
-}
-
-/// Who has written a timeline.
-#[derive(Clone, Copy)]
-enum Writer {
-    /// This archiver, before a restart. A timeline without a record has no other owner, and counts too.
-    Same,
-    /// One of several that have run side by side in this place.
-    Neighbour,
-    /// One in another place, container or boot. This cluster may be a copy of its cluster.
-    Stranger,
 }
 
 impl Observer<'_> {
@@ -70,43 +64,32 @@ impl Observer<'_> {
         catalog.assume(self.id, self.now, record);
 
         let least = if self.is_ambiguous { Retain::Forever } else { record.retain() };
-        let mut expiry = Expiry::new(catalog, Some(least), &|timeline, time| self.age(record, timeline, time));
-        expiry.0.retain(|id, _| self.looks_after(catalog, record, &catalog.timelines[id]));
-        expiry
-    }
-
-    /// Decides how this archiver's timeline is linked to another head.
-    fn link(&self, head: &Timeline, record: &Record) -> Link {
-        let is_proven = record.link(head) > Link::Separate || (self.has_writes)(head);
-        if !is_proven || head.is_unread() || !self.has_ended(record, head) {
-            return Link::Separate;
-        }
-
-        let writer = match &head.record {
-            Some(other) if !other.is_beside(record) => Writer::Stranger,
-            Some(_) if record.has_neighbours => Writer::Neighbour,
-            Some(_) | None => Writer::Same,
-        };
-        let is_explicit = self.given.is_some() && !self.is_ambiguous;
-        match (writer, record.retain().cmp(&head.retain()), is_explicit) {
-            (Writer::Same, Equal | Greater, _) | (Writer::Same, Less, true) => Link::Owned,
-            (Writer::Same, Less, false) => Link::Succeeded,
-            (Writer::Neighbour, Equal, _) => Link::Included,
-            (Writer::Neighbour, Less | Greater, _) => Link::Succeeded,
-            (Writer::Stranger, Equal | Greater, _) => Link::Included,
-            (Writer::Stranger, Less, _) => Link::Succeeded,
-        }
+        let age = |timeline: &Timeline, time| self.age(record, timeline, time);
+        Expiry::new(catalog, Some(least), &age, &|timeline| self.kinship(catalog, record, timeline))
     }
 
     /// Records the link to a head, and to the timelines before it. A chain has the weaker of its links.
     fn succeed(&self, catalog: &Catalog, head: &Timeline, record: &mut Record) {
-        let first = self.link(head, record);
+        let is_final = !head.is_unread() && self.has_ended(record, head);
+        let proof = if is_final { (self.proof)(head) } else { Proof::None };
+        let change = match record.retain().cmp(&head.retain()) {
+            Equal => Change::None,
+            Greater => Change::Longer,
+            Less if self.given.is_some() && !self.is_ambiguous => Change::Shorter,
+            Less => Change::ShorterInDoubt,
+        };
+
         for timeline in catalog.timelines.values() {
-            let link = match first.min(head.link(timeline)) {
-                Link::Included if record.retain() < head.retain() => Link::Succeeded,
-                link => link,
+            let earlier = head.link(timeline);
+            let writer = match &head.record {
+                Some(other) if !other.is_beside(record) => Writer::Stranger,
+                Some(_) if record.has_neighbours => Writer::Neighbour,
+                Some(_) if earlier < Link::Owned => Writer::Stranger,
+                Some(_) | None => Writer::Same,
             };
-            record.others.entry(timeline.id.name.clone()).and_modify(|other| other.raise(link));
+            if let Some(other) = record.others.get_mut(&timeline.id.name) {
+                other.raise(rules::link(proof, writer, change).min(earlier));
+            }
         }
     }
 
@@ -118,12 +101,19 @@ impl Observer<'_> {
         heads
     }
 
-    /// Whether this archiver removes what has expired of a timeline. A second bootstrap of its id is another cluster.
-    fn looks_after(&self, catalog: &Catalog, record: &Record, timeline: &Timeline) -> bool {
+    fn kinship(&self, catalog: &Catalog, record: &Record, timeline: &Timeline) -> Kinship {
         let own = &catalog.timelines[self.id];
         let is_restored = own.lineage().is_some_and(|it| it.is_restored()) || !record.restore_token.is_empty();
-        let is_twin = !is_restored && own.has_other_origin(catalog.lineage_of(timeline).as_ref());
-        own.continues(timeline) || (!is_twin && self.has_ended(record, timeline))
+
+        if own.continues(timeline) {
+            Kinship::Linked
+        } else if !is_restored && own.has_other_origin(catalog.lineage_of(timeline).as_ref()) {
+            Kinship::Twin
+        } else if self.has_ended(record, timeline) {
+            Kinship::Ended
+        } else {
+            Kinship::Growing
+        }
     }
 
     fn has_ended(&self, record: &Record, timeline: &Timeline) -> bool {
@@ -159,7 +149,7 @@ impl Observer<'_> {
     fn recorded(&self, heads: &[&Timeline]) -> Retain {
         let recorded = || heads.iter().filter(|head| head.record.is_some());
         match recorded().map(|head| head.retain()).max() {
-            Some(longest) if recorded().any(|head| (self.has_writes)(head)) => longest,
+            Some(longest) if recorded().any(|head| (self.proof)(head) != Proof::None) => longest,
             Some(longest) => longest.max(Retain::DEFAULT),
             None if heads.is_empty() => Retain::DEFAULT,
             None => Retain::Unknown,

@@ -9,12 +9,14 @@
 
 mod clock;
 mod context;
+mod digests;
 mod download;
 mod endpoint;
 mod follow;
 mod health;
 mod leases;
 mod metrics;
+mod proofs;
 mod recorder;
 mod recording;
 mod reporter;

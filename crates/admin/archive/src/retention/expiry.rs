@@ -1,28 +1,61 @@
-//! Applies the recorded periods to a catalog. It does not depend on who asks.
+//! Applies the recorded periods to a catalog.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::rules::{self, Age, Deletion, Kinship, Successor};
 use crate::catalog::{Catalog, Span, Timeline};
 use crate::name::{BLOCK, Label, Manifest, Name, TimelineId};
 use crate::{Retain, Time};
 
 /// The time that has passed since a time of a timeline.
-type Age<'a> = &'a dyn Fn(&Timeline, Time) -> Duration;
+type Elapsed<'a> = &'a dyn Fn(&Timeline, Time) -> Duration;
+
+/// The period that applies to each timeline.
+type Periods<'a> = BTreeMap<&'a TimelineId, Duration>;
 
 /// The longest retention of the heads that include a timeline, or that may continue it without a proof.
-pub fn retention(catalog: &Catalog, heads: &[&Timeline], timeline: &Timeline, age: Age<'_>) -> Retain {
-    let (silence, lineage) = (age(timeline, timeline.active()), catalog.lineage_of(timeline));
+pub fn retention(catalog: &Catalog, heads: &[&Timeline], timeline: &Timeline, age: Elapsed<'_>) -> Retain {
+    let silence = age(timeline, timeline.active());
+    let lineage = catalog.lineage_of(timeline);
     let may_continue = |head: &&&Timeline| {
         let is_related = head.id.cluster == timeline.id.cluster && !head.has_other_origin(lineage.as_ref());
         is_related && head.record.is_some() && age(head, head.active()) <= silence && !timeline.may_grow(silence)
     };
+
     let own = heads.iter().filter(|head| head.includes(timeline)).map(|head| head.retain()).max();
     heads.iter().filter(may_continue).map(|head| head.retain()).fold(own.unwrap_or(Retain::Unknown), Retain::max)
 }
 
-/// What is deleted of a timeline.
+/// Whether later snapshots can take the place of a timeline.
+fn successor(
+    catalog: &Catalog,
+    tips: &[&Timeline],
+    periods: &Periods<'_>,
+    timeline: &Timeline,
+    age: Elapsed<'_>,
+) -> Successor {
+    let age_of = |span: Span<'_>| age(span.timeline, span.snapshot().time);
+    let rank = |span: Span<'_>| (span.snapshot().revision, Reverse(age_of(span)));
+    let newest = timeline.spans().map(rank).max();
+    let replaces = |span: Span<'_>| {
+        // If the later timeline has a shorter period, its old snapshots expire before they reach the longer one.
+        let period = periods[&timeline.id].min(periods[&span.timeline.id]);
+        age_of(span) >= period && span.snapshot().revision >= timeline.last_revision() && Some(rank(span)) > newest
+    };
+
+    let mut successor = Successor::None;
+    for tip in tips.iter().filter(|tip| tip.continues(timeline)) {
+        if tip.id == timeline.id || !catalog.spans().filter(|it| tip.continues(it.timeline)).any(replaces) {
+            return Successor::None;
+        }
+        successor = Successor::Complete;
+    }
+    successor
+}
+
+/// The objects of a timeline that have expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expired {
     All,
@@ -36,39 +69,33 @@ pub struct Expiry(pub BTreeMap<TimelineId, Expired>);
 
 impl Expiry {
     /// Keeps the states within each timeline's retention or within `least`, and the last snapshot before them.
-    pub fn new(catalog: &Catalog, least: Option<Retain>, age: Age<'_>) -> Expiry {
-        let (heads, tips) = (catalog.heads(), catalog.tips());
-        let mut periods = BTreeMap::new();
+    pub fn new(
+        catalog: &Catalog,
+        least: Option<Retain>,
+        age: Elapsed<'_>,
+        kinship: &dyn Fn(&Timeline) -> Kinship,
+    ) -> Expiry {
+        let heads = catalog.heads();
+        let tips = catalog.tips();
+        let mut periods = Periods::new();
         for timeline in catalog.timelines.values() {
             let recorded = retention(catalog, &heads, timeline, age);
             periods.insert(&timeline.id, recorded.max(least.unwrap_or(recorded)).period().unwrap_or(Duration::MAX));
         }
 
-        let age_of = |span: &Span<'_>| age(span.timeline, span.snapshot().time);
-        let rank = |span: Span<'_>| (span.snapshot().revision, Reverse(age_of(&span)));
-        let is_replaced = |timeline: &Timeline| {
-            let newest = timeline.spans().map(rank).max();
-            // A successor with a shorter period has no snapshot that is as old as the longer one.
-            let replaces = |span: Span<'_>| {
-                age_of(&span) >= periods[&timeline.id].min(periods[&span.timeline.id])
-                    && span.snapshot().revision >= timeline.last_revision()
-                    && Some(rank(span)) > newest
-            };
-            let has_replacement = |tip: &&Timeline| {
-                tip.id != timeline.id && catalog.spans().filter(|it| tip.continues(it.timeline)).any(replaces)
-            };
-
-            let mut histories = tips.iter().filter(|tip| tip.continues(timeline)).peekable();
-            histories.peek().is_some() && histories.all(has_replacement)
-        };
-
         let mut expiry = Expiry(BTreeMap::new());
         for (id, timeline) in &catalog.timelines {
-            if age(timeline, timeline.active()) > periods[id] && is_replaced(timeline) {
-                expiry.0.insert(id.clone(), Expired::All);
-            } else if let Some(first) = timeline.spans().rfind(|span| age_of(span) >= periods[id]) {
-                expiry.0.insert(id.clone(), Expired::Before(first.snapshot()));
-            }
+            let standing = if age(timeline, timeline.active()) > periods[id] { Age::Outdated } else { Age::Recent };
+            let successor = successor(catalog, &tips, &periods, timeline, age);
+            let expired = match rules::deletion(kinship(timeline), standing, successor) {
+                Deletion::Nothing => None,
+                Deletion::OldSnapshots => {
+                    let snapshots = timeline.spans().map(|span| span.snapshot());
+                    snapshots.rev().find(|it| age(timeline, it.time) >= periods[id]).map(Expired::Before)
+                }
+                Deletion::Everything => Some(Expired::All),
+            };
+            expiry.0.extend(expired.map(|expired| (id.clone(), expired)));
         }
 
         for tip in tips {

@@ -24,8 +24,9 @@ struct Site {
     hour: i64,
     /// The cluster of each timeline.
     owners: BTreeMap<TimelineId, u64>,
-    /// Without a lineage, nothing can be proven.
+    /// Without a lineage, only digests prove anything.
     is_etcd: bool,
+    has_digests: bool,
     is_full: bool,
     /// Each new archiver has a place of its own.
     is_elsewhere: bool,
@@ -86,12 +87,16 @@ impl Site {
 
     fn review(&mut self, archiver: &mut Archiver) {
         let (lineage, now) = (self.lineage(archiver.cluster), self.time(archiver.offset));
-        let has_writes = &|timeline: &Timeline| timeline.leads_to(lineage.as_ref());
+        let proof = &|timeline: &Timeline| match timeline.leads_to(lineage.as_ref()) {
+            true => Proof::AllWrites,
+            false if self.has_digests && self.owners[&timeline.id] == archiver.cluster => Proof::LastState,
+            false => Proof::None,
+        };
         let observer = Observer {
             id: &archiver.id,
             now,
             given: archiver.given,
-            has_writes,
+            proof,
             is_ambiguous: self.is_ambiguous,
             is_running: &|_| false,
             is_full: self.is_full,
@@ -137,8 +142,9 @@ impl Site {
 
 #[test]
 fn no_state_is_removed_that_its_owner_keeps() {
-    for seed in 0..60 {
-        let (mut random, mut site) = (Rng::with_seed(seed), Site { is_etcd: seed % 4 == 0, ..Site::default() });
+    for seed in 0..80 {
+        let mut random = Rng::with_seed(seed);
+        let mut site = Site { is_etcd: seed % 4 == 0 || seed >= 60, has_digests: seed >= 60, ..Site::default() };
         // For each cluster its archiver, the last flag that was given, and the hours that this flag covers.
         let mut clusters = [1, 2].map(|id| (id, None::<Archiver>, Retain::DEFAULT, Vec::<i64>::new()));
         for _ in 0..80 {
@@ -374,11 +380,24 @@ fn without_a_proof_only_the_newest_state_stays_and_nobody_is_asked() {
         now: site.time(0),
         given: archiver.given,
         is_ambiguous: false,
-        has_writes: &|_| false,
+        proof: &|_| Proof::None,
         is_running: &|_| false,
         is_full: false,
     };
     assert!(observer.leftover(&site.catalog, &archiver.record).is_none());
+}
+
+#[test]
+fn an_equal_state_lets_a_killed_archivers_timeline_expire_but_shortens_nothing() {
+    let mut site = Site { is_etcd: true, has_digests: true, ..Site::default() };
+    let mut killed = site.start(1, hours(20), 0);
+    site.run(10, &mut [&mut killed]);
+
+    let mut archiver = site.start(1, hours(2), 0);
+    site.run(10, &mut [&mut archiver]);
+    assert_eq!(site.oldest(1), 1);
+    site.run(11, &mut [&mut archiver]);
+    assert_eq!(site.catalog.timelines.len(), 1);
 }
 
 #[test]

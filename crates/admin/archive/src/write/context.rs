@@ -10,6 +10,7 @@ use store::Lineage;
 use tokio::sync::{Notify, watch};
 
 use super::clock::Clock;
+use super::digests::Digests;
 use super::health::{Failures, Health, Source};
 use super::metrics::Metrics;
 use crate::messages::KvHash;
@@ -127,6 +128,7 @@ pub struct Context {
     /// attempt.
     pub may_upload: watch::Sender<bool>,
     pub clock: Mutex<Clock>,
+    pub digests: Mutex<Digests>,
     failures: Mutex<Failures>,
     last_event: Mutex<Instant>,
     position: Mutex<Position>,
@@ -136,26 +138,26 @@ pub struct Context {
 
 impl Context {
     pub fn new(location: Location, settings: Settings, report: Box<dyn Fn(Event) + Send + Sync>) -> Context {
-        let (metrics, clock, last_event) = (Metrics::new(), Mutex::new(Clock::new()), Mutex::new(Instant::now()));
-        let (upkeep, may_upload, failures, position, is_stopping) = Default::default();
         Context {
             location,
             settings,
-            metrics,
-            upkeep,
-            may_upload,
-            clock,
-            failures,
-            last_event,
-            position,
+            metrics: Metrics::new(),
+            upkeep: Notify::new(),
+            may_upload: watch::Sender::default(),
+            clock: Mutex::new(Clock::new()),
+            digests: Mutex::default(),
+            failures: Mutex::default(),
+            last_event: Mutex::new(Instant::now()),
+            position: Mutex::default(),
             report,
-            is_stopping,
+            is_stopping: watch::Sender::default(),
         }
     }
 
     /// Prepares for a new timeline.
     pub fn reset(&self) {
         *self.position() = Position::default();
+        *self.digests.lock() = Digests::Unneeded;
         self.may_upload.send_replace(false);
     }
 

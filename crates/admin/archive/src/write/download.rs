@@ -15,6 +15,7 @@ use store::snapshot::Reader;
 use tokio::time::timeout;
 
 use super::context::{Context, Event};
+use super::digests::{Change, States};
 use crate::messages::{AuthState, Fingerprint, Summary};
 use crate::scratch::{self, blocking};
 use crate::{Error, Time};
@@ -33,6 +34,8 @@ pub struct Image {
     /// The revision of the data. The headers of the responses may have a later one.
     pub revision: i64,
     pub summary: Summary,
+    /// Only if the timeline waits for them.
+    pub states: Option<Box<States>>,
 }
 
 /// Why a download has failed.
@@ -79,7 +82,8 @@ pub async fn download(context: &Context, client: &Client) -> Result<Image, Faile
         }
         if piece.is_none() {
             let dir = dir.clone();
-            return Ok(blocking(move || examine(file, time, bytes, &dir)).await?);
+            let needs_states = context.digests.lock().is_waiting();
+            return Ok(blocking(move || examine(file, time, bytes, &dir, needs_states)).await?);
         }
     }
 }
@@ -99,25 +103,39 @@ fn check_space(file: &File, bytes: u64, dir: &Path) -> Result<(), Error> {
     Err(Error::Argument(format!("{} has {free} MiB free, but needs {needed}: give another --temp-dir", dir.display())))
 }
 
-fn examine(file: Arc<File>, time: Time, bytes: u64, dir: &Path) -> Result<Image, Error> {
+fn examine(file: Arc<File>, time: Time, bytes: u64, dir: &Path, needs_states: bool) -> Result<Image, Error> {
     let backup = Backup::new(file.try_clone().map_err(scratch::failed(dir))?, dir)?;
     if !backup.has_hash() {
         return Err(Error::Data("the snapshot is truncated".to_owned()));
     }
     backup.check_hash(dir)?;
+
     let reader = Reader::open_backup(&backup)?;
     let metadata = reader.metadata();
-    let (mut revision, mut fingerprint) = (metadata.revision, Fingerprint::default());
+    let oldest = metadata.compacted.max(1);
+    let mut revision = metadata.revision;
+    let mut fingerprint = Fingerprint::default();
+    let mut states = needs_states.then(|| Box::new(States::new(oldest)));
     for row in store::snapshot::stored_rows(&backup)? {
         let row = row?;
         if row.revision.main > revision {
-            (revision, fingerprint) = (row.revision.main, Fingerprint::default());
+            revision = row.revision.main;
+            fingerprint = Fingerprint::default();
         }
         // A watch does not report the row without a key that `--bump-revision` adds.
-        if row.revision.main == revision && !row.key.is_empty() {
-            fingerprint.add(row.tombstone, &KeyValueRef::decode(&row.kv).expect("the reader has decoded it"));
+        if row.key.is_empty() {
+            continue;
+        }
+
+        let kv = KeyValueRef::decode(&row.kv).expect("the reader has decoded it");
+        if row.revision.main == revision {
+            fingerprint.add(row.tombstone, &kv);
+        }
+        if let Some(states) = &mut states {
+            states.apply(Change::new(row.revision.main, row.tombstone, &kv));
         }
     }
+
     let auth = AuthState { revision: metadata.auth.revision(), is_enabled: metadata.auth.is_enabled() };
-    Ok(Image { file, time, oldest: metadata.compacted.max(1), revision, summary: Summary { bytes, fingerprint, auth } })
+    Ok(Image { file, time, oldest, revision, summary: Summary { bytes, fingerprint, auth }, states })
 }

@@ -312,6 +312,7 @@ impl<'a> Follower<'a> {
     fn ask_for_snapshot(&mut self) {
         let (context, client, request) = (self.context, self.member.client, self.recording.request(Instant::now()));
         let sequence = self.recording.recorder.position().sequence;
+        context.digests.lock().expect_snapshot(request.revision);
         let image = async move {
             // The member may have sent events that its snapshot does not have yet.
             probe(context, client.clone()).await.map_err(Failed::Cluster)?;
@@ -400,6 +401,10 @@ impl<'a> Follower<'a> {
                 };
                 self.context.fail(Source::Snapshot, &error);
                 self.context.report(Event::SnapshotFailed { error });
+                // Expired objects may take the space that the snapshot needs.
+                if self.context.digests.lock().is_waiting() {
+                    self.context.upkeep.notify_one();
+                }
             }
         }
         Ok(())

@@ -82,6 +82,8 @@ pub struct Recorder {
     last_auth: Option<AuthState>,
     /// The revision that the auth state in the last chunk covers.
     last_auth_covers: i64,
+    /// The digest in the last chunk.
+    last_digest: Option<u64>,
     events: Vec<u8>,
     pub header: Header,
 }
@@ -101,6 +103,7 @@ impl Recorder {
             last_chunk: chunk,
             last_auth: None,
             last_auth_covers: probe.revision,
+            last_digest: None,
             events: Vec::new(),
             header: Header { after: probe.revision, auth_covers: probe.revision, ..Header::default() },
         }
@@ -190,10 +193,9 @@ impl Recorder {
     /// Adds an event that has arrived at `now`. Returns its KeyValue if it is new.
     pub fn add<'a>(&mut self, event: &'a Event, now: Time) -> Result<Option<&'a KeyValue>, Broken> {
         let kv = event.kv.as_ref().ok_or(Broken::NoKey)?;
-        let KeyValue { key, create_revision, mod_revision, version, value, lease } = kv;
-        let (create_revision, mod_revision, version, lease) = (*create_revision, *mod_revision, *version, *lease);
-        let fields = KeyValueRef { key, create_revision, mod_revision, version, value, lease };
-        let is_deletion = event.r#type == i32::from(EventType::Delete);
+        let fields = fields(kv);
+        let mod_revision = kv.mod_revision;
+        let is_deletion = is_deletion(event);
         let differs = || Err(Broken::OtherRevision(self.revision));
         if let Some(repeated) = &mut self.repeated {
             repeated.add(is_deletion, &fields);
@@ -242,6 +244,7 @@ impl Recorder {
         let has_content = !self.events.is_empty() || !marks.is_empty() || !leases.is_empty() || !hashes.is_empty();
         let confirms_last_write = last.confirmed < last.arrived.ceil() && self.chunk.confirmed >= last.arrived.ceil();
         has_content
+            || self.header.digest != self.last_digest
             || self.header.auth_covers > self.last_auth_covers
             || self.header.auth.zip(self.last_auth).is_some_and(|(now, last)| now != last)
             || (confirms_last_write && last.revision > self.first_revision)
@@ -251,14 +254,26 @@ impl Recorder {
     /// Ends the chunk, possibly within a revision. Returns its label and its content.
     pub fn cut(&mut self) -> (Chunk, Vec<u8>) {
         let (after, auth, auth_covers) = (self.chunk.revision, self.header.auth, self.header.auth_covers);
-        let next = Header { after, is_continued: self.revision > after, auth, auth_covers, ..Header::default() };
+        let digest = self.header.digest;
+        let next =
+            Header { after, is_continued: self.revision > after, auth, auth_covers, digest, ..Header::default() };
         let mut content = std::mem::take(&mut self.events);
         content.extend(std::mem::replace(&mut self.header, next).encode_to_vec());
         (self.last_chunk, self.last_auth) = (self.chunk, auth.or(self.last_auth));
         self.last_auth_covers = auth_covers;
+        self.last_digest = digest;
         self.chunk.sequence += 1;
         (self.last_chunk, content)
     }
+}
+
+pub fn fields(kv: &KeyValue) -> KeyValueRef<'_> {
+    let &KeyValue { create_revision, mod_revision, version, lease, .. } = kv;
+    KeyValueRef { key: &kv.key, create_revision, mod_revision, version, value: &kv.value, lease }
+}
+
+pub fn is_deletion(event: &Event) -> bool {
+    event.r#type == i32::from(EventType::Delete)
 }
 
 #[cfg(test)]

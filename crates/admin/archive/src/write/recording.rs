@@ -11,9 +11,10 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use super::context::{Context, Event, Followed, Position};
+use super::digests::Digests;
 use super::download::Image;
 use super::leases::Leases;
-use super::recorder::{Broken, Probe, Recorder};
+use super::recorder::{self, Broken, Probe, Recorder};
 use super::schedule::{Request, Schedule};
 use super::spool::Spool;
 use super::upload::Job;
@@ -72,6 +73,7 @@ impl Recording {
         for event in &response.events {
             if let Some(kv) = self.recorder.add(event, time)? {
                 self.leases.see(kv, now, self.context.settings.interval);
+                self.context.digests.lock().add(recorder::is_deletion(event), &recorder::fields(kv));
             }
             if self.recorder.event_bytes() >= CHUNK_BYTES {
                 self.cut()?;
@@ -85,20 +87,28 @@ impl Recording {
 
     /// Takes the history of the cluster from a member's survey. etcd and older versions of Quorate tell none.
     pub fn identify(&self, client: &Client, survey: Option<SurveyResponse>) -> Result<(), Broken> {
-        let (SurveyResponse { lineage, restore_token, .. }, mut position) =
-            (survey.unwrap_or_default(), self.context.position());
-        let (lineage, last) = (lineage.parse::<Lineage>().ok(), position.followed.clone());
+        let SurveyResponse { lineage, restore_token, .. } = survey.unwrap_or_default();
+        let lineage = lineage.parse::<Lineage>().ok();
+        let mut position = self.context.position();
+        let last = position.followed.clone();
+
         let both = last.as_ref().and_then(|it| it.lineage.as_ref()).zip(lineage.as_ref());
         if both.is_some_and(|(was, is)| was.is_apart_from(is)) {
             return Err(Broken::OtherHistory);
-        } else if last.is_none() || (lineage.is_some() && both.is_none_or(|(was, is)| !was.has_marks_of(is))) {
+        } else if last.is_none() && lineage.is_none() {
+            // The first pass of the upkeep waits for these, because only they show which period this history has.
+            *self.context.digests.lock() = Digests::Waiting(Vec::new());
+        } else if lineage.is_some() && both.is_none_or(|(was, is)| !was.has_marks_of(is)) {
             self.context.upkeep.notify_one();
         }
+
         let (old_lineage, old_token) = last.map(|it| (it.lineage, it.restore_token)).unwrap_or_default();
-        let (lineage, restore_token) =
-            (lineage.or(old_lineage), if restore_token.is_empty() { old_token } else { restore_token });
-        position.followed =
-            Some(Followed { timeline: self.id.clone(), client: client.clone(), lineage, restore_token });
+        position.followed = Some(Followed {
+            timeline: self.id.clone(),
+            client: client.clone(),
+            lineage: lineage.or(old_lineage),
+            restore_token: if restore_token.is_empty() { old_token } else { restore_token },
+        });
         Ok(())
     }
 
@@ -129,12 +139,15 @@ impl Recording {
     fn cut_after(&mut self, heartbeat: Duration) -> Result<(), Broken> {
         let context = &self.context;
         self.broken.clone().map_or(Ok(()), Err)?;
+        let digest = context.digests.lock().at(self.recorder.position().revision);
+        self.recorder.header.digest = digest;
         if !self.recorder.needs_chunk(heartbeat) {
             return Ok(());
         }
         let (label, content) = self.recorder.cut();
         self.change_bytes += content.len() as u64;
-        let (name, object) = context.settings.recipients.seal(&self.id, Label::Chunk(label), &content);
+        let (name, object) =
+            context.settings.recipients.seal_with_digest(&self.id, Label::Chunk(label), &content, digest);
         let spooled = match label.sequence - context.position().chunks {
             PENDING_CHUNKS_MAX.. => Err(Broken::TooManyChunks { limit: PENDING_CHUNKS_MAX }),
             _ => {
@@ -180,7 +193,12 @@ impl Recording {
 
     /// Passes a snapshot to the uploader, once the watch has reached it. `sequence` is that of the chunk that was open
     /// when it was requested.
-    pub fn add_snapshot(&mut self, request: Request, sequence: i64, image: Image) -> Result<(), Broken> {
+    pub fn add_snapshot(&mut self, request: Request, sequence: i64, mut image: Image) -> Result<(), Broken> {
+        if let Some(states) = image.states.take() {
+            self.context.digests.lock().learn(*states, image.revision);
+            self.context.upkeep.notify_one();
+        }
+
         self.cut()?;
         self.recorder.learn(image.revision, image.summary);
         self.schedule.took_snapshot(

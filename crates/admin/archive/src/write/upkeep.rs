@@ -7,7 +7,6 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use backoff::Backoff;
 use prost::Message;
-use quorate_client::Client;
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 use tokio::time::timeout;
@@ -15,14 +14,14 @@ use twox_hash::XxHash3_64;
 
 use super::context::{Context, Event, Followed, Position};
 use super::health::Source;
+use super::proofs::Proofs;
 use super::recording::HEARTBEAT_INTERVALS;
 use crate::catalog::{Catalog, Timeline};
 use crate::location::{Entry, Indexes};
-use crate::messages::{Header, KvHash};
 use crate::name::{BLOCK, Label, Name, ROOT, TimelineId};
 use crate::record::Record;
-use crate::retention::{Expiry, Observer};
-use crate::{Error, Identities, Parent, Recipients, Retain, Time, prune};
+use crate::retention::{Expiry, Observer, Proof};
+use crate::{Error, Parent, Recipients, Retain, Time, prune};
 
 /// The longest time between passes.
 const PERIOD_MAX: Duration = Duration::from_secs(60 * 60);
@@ -33,10 +32,6 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The marks of a lineage that a record has. It is compared with a whole one.
 const MARKS: usize = 32;
-/// The most timelines that are compared with the cluster by their hash. Each hash reads all of a member's data.
-const HASHES_MAX: usize = 4;
-/// The most chunks that are searched for such a hash.
-const HASH_CHUNKS_MAX: usize = 100;
 
 /// The upkeep of one timeline.
 pub struct Upkeep<'a> {
@@ -45,8 +40,7 @@ pub struct Upkeep<'a> {
     stored: Option<Record>,
     /// The time in the name of the last record.
     written: Time,
-    /// For a timeline and its last revision, whether the cluster had the same hash.
-    compared: BTreeMap<(TimelineId, i64), bool>,
+    proofs: Proofs,
     /// The other histories that are in the log.
     reported: BTreeSet<TimelineId>,
     /// See [`question`].
@@ -65,7 +59,7 @@ impl Upkeep<'_> {
             record,
             stored: None,
             written: Time(0),
-            compared: BTreeMap::new(),
+            proofs: Proofs::default(),
             reported: BTreeSet::new(),
             question: None,
         }
@@ -73,7 +67,9 @@ impl Upkeep<'_> {
 
     /// Runs a pass at the beginning, after each snapshot or election, and periodically. Never returns.
     pub async fn repeatedly<T>(&mut self) -> T {
-        let (context, mut pause, mut retry) = (self.context, PERIOD_MAX, Duration::ZERO);
+        let context = self.context;
+        let mut pause = PERIOD_MAX;
+        let mut retry = Duration::ZERO;
         loop {
             let is_periodic = timeout(pause, context.upkeep.notified()).await.is_err();
             let Some(followed) = context.position().followed.clone() else { continue };
@@ -108,24 +104,23 @@ impl Upkeep<'_> {
     }
 
     async fn pass(&mut self, followed: &Followed, is_periodic: bool) -> Result<(), Error> {
-        let (context, id, position) = (self.context, &followed.timeline, self.context.position().clone());
+        let context = self.context;
+        let id = &followed.timeline;
+        let position = context.position().clone();
         let (mut catalog, unreadable) = outline(context, followed, &position).await?;
         let own = catalog.timelines.get(id).into_iter().flat_map(Timeline::objects).map(|(name, _)| name);
         let records: Vec<Name> = own.filter(|name| matches!(name.label, Label::Record(_))).collect();
         self.stored.take_if(|_| records.is_empty());
         self.describe(followed);
-        self.compare_hashes(&catalog, followed).await?;
+        self.proofs.compare(context, &catalog, followed).await?;
 
-        let has_writes = |it: &Timeline| {
-            it.leads_to(followed.lineage.as_ref())
-                || self.compared.get(&(it.id.clone(), it.last_revision())) == Some(&true)
-        };
+        let proof = |it: &Timeline| self.proofs.of(it, followed.lineage.as_ref());
         let observer = Observer {
             id,
             now: context.now(),
             given: context.settings.retain,
             is_ambiguous: context.settings.ambiguity.is_some(),
-            has_writes: &has_writes,
+            proof: &proof,
             is_running: &|it| it.heartbeat > 0 && is_other_process(it.pid),
             is_full: position.is_full,
         };
@@ -135,10 +130,9 @@ impl Upkeep<'_> {
         if context.position().retain.replace(self.record.retain()).is_none() {
             context.report(Event::Retaining { retain: self.record.retain() });
         }
-        for head in
-            catalog.heads_beside(id).into_iter().filter(|it| !has_writes(it) || it.retain() > self.record.retain())
-        {
-            if self.reported.insert(head.id.clone()) {
+        for head in catalog.heads_beside(id) {
+            let is_other = proof(head) == Proof::None || head.retain() > self.record.retain();
+            if is_other && self.reported.insert(head.id.clone()) {
                 context.report(Event::OtherHistory { timeline: head.id.name.clone(), retain: head.retain() });
             }
         }
@@ -174,7 +168,7 @@ impl Upkeep<'_> {
         if let Some(hash) =
             self.context.position().hash.filter(|_| followed.lineage.is_none() && !recipients.is_empty())
         {
-            self.record.digest = recipients.digest(&followed.timeline, hash);
+            self.record.digest = recipients.conceal(&followed.timeline, hash);
         }
     }
 
@@ -185,22 +179,6 @@ impl Upkeep<'_> {
                 Recipients::default().seal(id, Label::Record(self.written), &self.record.encode_to_vec());
             self.context.put(&name, object).await?;
             self.stored = Some(self.record.clone());
-        }
-        Ok(())
-    }
-
-    /// etcd and older archives have no lineage. But an archiver that is stopped records the hash of all keys, and only a
-    /// cluster that has all its writes has the same. It can be compared until the next compaction.
-    async fn compare_hashes(&mut self, catalog: &Catalog, followed: &Followed) -> Result<(), Error> {
-        for head in catalog.heads_beside(&followed.timeline).into_iter().rev() {
-            let key = (head.id.clone(), head.last_revision());
-            let relation = head.lineage().zip(followed.lineage.as_ref()).map(|(one, two)| one.relation(two));
-            let has_digest = head.record.as_ref().is_some_and(|it| it.digest != 0);
-            let is_readable = has_digest || head.chunks.last().is_some_and(|chunk| !chunk.suffix.is_encrypted);
-            let is_open = relation.is_none_or(|it| it == store::Relation::Unknown) && !self.compared.contains_key(&key);
-            if is_readable && is_open && key.1 > 1 && self.compared.len() < HASHES_MAX {
-                self.compared.insert(key, has_same_hash(self.context, head, &followed.client).await?);
-            }
         }
         Ok(())
     }
@@ -231,7 +209,8 @@ async fn write_indexes(context: &Context, catalog: &Catalog, expiry: &Expiry) ->
 
 /// What only the operator can decide, although nothing fails.
 fn question(observer: &Observer<'_>, catalog: &Catalog, record: &Record) -> Option<String> {
-    let (own, retain) = (&catalog.timelines[observer.id], record.retain());
+    let own = &catalog.timelines[observer.id];
+    let retain = record.retain();
     let lineage = own.lineage();
     // A restore with a bump, or of the last state, leaves no higher revision behind.
     let first = catalog.spans().filter(|it| own.includes(it.timeline)).map(|it| it.snapshot().revision).min();
@@ -279,33 +258,6 @@ fn is_other_process(pid: u32) -> bool {
     other.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
 }
 
-async fn has_same_hash(
-    Context { location, settings, .. }: &Context,
-    timeline: &Timeline,
-    client: &Client,
-) -> Result<bool, Error> {
-    let revision = timeline.last_revision();
-    let current = async || {
-        let response = client.hash_kv(revision).await.ok()?;
-        Some(KvHash { revision, compacted: response.compact_revision, hash: response.hash })
-    };
-    if let Some(record) = timeline.record.as_ref().filter(|it| it.digest != 0) {
-        return Ok(current().await.is_some_and(|hash| settings.recipients.digest(&timeline.id, hash) == record.digest));
-    }
-
-    let is_last = |name: &Name| matches!(name.label, Label::Chunk(chunk) if chunk.revision == revision);
-    let last = Catalog::list(location, &timeline.id.to_string(), Indexes::Used, &is_last).await?;
-    let names: Vec<_> = last.timelines.values().flat_map(Timeline::objects).take(HASH_CHUNKS_MAX).collect();
-    for (name, _) in names {
-        let content = location.get(&name).await.and_then(|object| Identities::default().open(&name, &object));
-        let Ok(Ok(header)) = content.map(Header::decode) else { break };
-        if let Some(recorded) = header.hashes.into_iter().rfind(|it| it.revision == revision) {
-            return Ok(current().await == Some(recorded));
-        }
-    }
-    Ok(false)
-}
-
 /// Whether the catalog has a snapshot, and the chunks after it up to a number.
 fn is_whole(catalog: &Catalog, manifest: &Name, chunks: i64) -> bool {
     let span = catalog
@@ -329,7 +281,8 @@ async fn outline(
 ) -> Result<(Catalog, Option<String>), Error> {
     let own = &followed.timeline;
     let newest = position.manifest.as_ref().and_then(|manifest| manifest.label.sequence()).unwrap_or(0);
-    let (mut catalog, mut ends) = (Catalog::default(), BTreeMap::<TimelineId, [Name; 2]>::new());
+    let mut catalog = Catalog::default();
+    let mut ends = BTreeMap::<TimelineId, [Name; 2]>::new();
     let mut add = |entry| {
         let Entry::Object(name, bytes) = entry else { return };
         match name.label {

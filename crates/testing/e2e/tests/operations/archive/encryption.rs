@@ -1,6 +1,7 @@
 //! Encryption to public keys in age's format.
 
 use super::support::*;
+use std::path::PathBuf;
 use testkit::our_program;
 
 /// Recipients and their identities. They protect nothing.
@@ -16,8 +17,9 @@ pub const KEYS: [(&str, &str); 2] = [
 ];
 
 /// Archives one secret in a snapshot, and another as a change at revision 3. Compression leaves both as they are.
-async fn archive_secrets(flags: &str, archive: &Archive) -> (testkit::Cluster, [Vec<u8>; 2]) {
-    let ((cluster, client), secrets) = (single(our_program()).await, [noise(20_000), noise(20_000)]);
+async fn archive_secrets(program: PathBuf, flags: &str, archive: &Archive) -> (testkit::Cluster, [Vec<u8>; 2]) {
+    let (cluster, client) = single(program).await;
+    let secrets = [noise(20_000), noise(20_000)];
     put(&client, "first", &secrets[0]).await;
     let mut archiver = archive.start(&endpoints(&cluster), &format!("{FAST} {flags}")).await;
     archiver.stored(put(&client, "second", &secrets[1]).await).await;
@@ -32,7 +34,7 @@ fn contains(bytes: &[u8], secret: &[u8]) -> bool {
 #[tokio::test]
 async fn only_the_key_of_a_recipient_reads_an_encrypted_archive() {
     let archive = Archive::new();
-    let (cluster, secrets) = archive_secrets(&format!("--recipient {}", KEYS[0].0), &archive).await;
+    let (cluster, secrets) = archive_secrets(our_program(), &format!("--recipient {}", KEYS[0].0), &archive).await;
     for file in archive.objects("") {
         let bytes = std::fs::read(&file).expect("an object");
         // The next archiver must read the retention without a key.
@@ -73,7 +75,8 @@ mod with_tools {
         assert_eq!(archive.shell("age-keygen -o key").await.code, 0, "age is needed: apt-get install age");
         archive.shell("age-keygen -y -o recipients key").await.expect(0, &[]);
         let flags = format!("--recipients-file recipients --recipient {}", KEYS[0].0);
-        let (cluster, secrets) = archive_secrets(&flags, &archive).await;
+        // The chunks of etcd have a further stanza.
+        let (cluster, secrets) = archive_secrets(testkit::etcd_3_7("etcd"), &flags, &archive).await;
         for (kind, secret) in [("-part-", &secrets[0][..]), ("-changes-", &secrets[1])] {
             let mut plain = Vec::new();
             for file in archive.objects(kind) {

@@ -228,7 +228,7 @@ async fn a_wiped_cluster_does_not_hide_its_lost_data_in_the_choice_of_histories(
 mod with_etcd {
     use super::*;
     use crate::archive::encryption::KEYS;
-    use testkit::etcd_3_7;
+    use testkit::{etcd_3_5, etcd_3_7};
 
     #[tokio::test]
     async fn an_encrypted_timeline_of_a_busy_etcd_expires_after_a_restart() {
@@ -248,6 +248,73 @@ mod with_etcd {
         let old = archive.objects("");
         let _second = archive.start(&endpoints(&cluster), &flags).await;
         until("the first timeline is removed", async || (!old.iter().any(|file| file.exists())).then_some(())).await;
+    }
+
+    /// Neither a lineage nor a hash shows that the second archiver continues the first.
+    async fn killed(program: PathBuf, encryption: &str, reading: &str) {
+        let (cluster, client) = single(program).await;
+        let archive = Archive::new();
+        std::fs::write(archive.directory.join("key"), KEYS[0].1).expect("a file");
+        for key in ["kept", "deleted", "changed"] {
+            put(&client, key, "before").await;
+        }
+
+        let mut first = archive.start(&endpoints(&cluster), &format!("{FAST} --retain 300ms {encryption}")).await;
+        client.kv().delete("deleted").await.expect("a deletion");
+        let last = put_stored(&client, &first, "changed", "after").await;
+        first.process.crash();
+        let old = archive.objects("");
+        compact(&client, last).await;
+        let newest = put(&client, "later", "v").await;
+
+        let flags = format!("{FAST} --snapshot-interval 50ms {encryption}");
+        let mut second = archive.start(&endpoints(&cluster), &flags).await;
+        assert_eq!(second.logged("applying the retention").await["retain"], "300ms");
+        until("the first timeline is removed", async || (!old.iter().any(|file| file.exists())).then_some(())).await;
+        second.stop().await;
+        archive.expect(reading, &client, newest).await;
+    }
+
+    #[tokio::test]
+    async fn the_timeline_of_a_killed_archiver_expires() {
+        let encryption = format!("--recipient {}", KEYS[0].0);
+        for program in [etcd_3_5("etcd"), etcd_3_7("etcd")] {
+            tokio::join!(killed(program.clone(), "", ""), killed(program, &encryption, "--identity key"));
+        }
+    }
+
+    #[tokio::test]
+    async fn the_last_state_stays_if_a_wiped_etcd_repeats_only_its_last_change() {
+        let (mut cluster, client) = single(etcd_3_5("etcd")).await;
+        let archive = Archive::new();
+        let flags = format!("{SHORT} --recipient {}", KEYS[0].0);
+        std::fs::write(archive.directory.join("key"), KEYS[0].1).expect("a file");
+
+        let mut archiver = archive.start(&endpoints(&cluster), &flags).await;
+        put(&client, "a", "valuable").await;
+        let expected = keys_at(&client, put_stored(&client, &archiver, "b", "same").await).await;
+        let timeline = archiver.logged("began a timeline").await["timeline"].clone();
+        archiver.stop().await;
+
+        cluster.crash_all();
+        testkit::damage::wipe(&cluster.members[0].data);
+        cluster.start_all();
+        cluster.leader().await;
+        let client = cluster.client();
+        put(&client, "a", "other").await;
+        put(&client, "b", "same").await;
+
+        // The removal of a later timeline shows that retention has passed the first one.
+        let mut archiver = archive.start(&endpoints(&cluster), &flags).await;
+        let later = archiver.logged("began a timeline").await["timeline"].clone();
+        put_stored(&client, &archiver, "c", "v").await;
+        archiver.stop().await;
+        archiver.process.start();
+        let is_removed = async || archive.ranges().await.iter().all(|range| range["timeline"] != later).then_some(());
+        until("the later timeline is removed", is_removed).await;
+        archiver.stop().await;
+
+        assert_eq!(archive.restore(&format!("--identity key --timeline {}", text(&timeline))).await.keys, expected);
     }
 
     #[tokio::test]
