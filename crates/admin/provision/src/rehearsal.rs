@@ -1,8 +1,5 @@
 //! Keeps the rehearsal of a restore away from the hosts and the archive of its original.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-
 use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::settings::Settings;
@@ -30,16 +27,6 @@ pub fn check_hosts(hosts: &[Host], urls: &[String]) -> Result<()> {
                 host.name
             )));
         }
-    }
-    Ok(())
-}
-
-/// Refuses an archive for the copy that is the `original` one, or inside it.
-pub fn check_archive(new: &str, original: &str) -> Result<()> {
-    let resolved = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| PathBuf::from(path));
-    if Path::new(new).ancestors().any(|it| resolved(it) == resolved(Path::new(original))) {
-        let text = format!("a rehearsal must not write to {original}; omit --archive, or give another location");
-        return Err(Error::Argument(text));
     }
     Ok(())
 }

@@ -64,7 +64,7 @@ impl Backup<'_> {
 pub struct Layout<'a> {
     /// The members.
     pub hosts: Vec<Host>,
-    /// Whether the original keeps running. The copy then has no archive, unless it gets a new one.
+    /// Whether the original keeps running. The copy then has no archive.
     pub is_rehearsal: bool,
     admin: Option<&'a Admin>,
     folders: Vec<Folder>,
@@ -144,14 +144,18 @@ impl<'a> Layout<'a> {
 
     /// The new location of the archive. Without the old folders, that is `source` unless another one is `given`.
     pub fn new_archive(&self, source: &str, given: Option<&str>) -> Result<Option<String>> {
-        let continues = self.admin.is_none() && !self.is_rehearsal && !Path::new(source).is_file();
-        let new = given.or(continues.then_some(source)).map(archive_location).transpose()?;
-
-        if let Some(new) = new.as_deref().filter(|_| self.is_rehearsal) {
-            rehearsal::check_archive(new, source)?;
-            self.archive().iter().try_for_each(|former| rehearsal::check_archive(new, former))?;
+        match (self.is_rehearsal, given) {
+            (true, None) => Ok(None),
+            // This machine cannot tell where a location leads on the hosts, and `source` may be a copy of the archive.
+            (true, Some(_)) => Err(Error::Argument(
+                "a rehearsal must not write to an archive, because its data could be restored later; omit --archive"
+                    .to_owned(),
+            )),
+            (false, _) => {
+                let continues = self.admin.is_none() && !Path::new(source).is_file();
+                given.or(continues.then_some(source)).map(archive_location).transpose()
+            }
         }
-        Ok(new)
     }
 
     /// Passes the encryption and the retention of `source` on to the new cluster. `archive` is from [`Layout::new_archive`].
@@ -345,7 +349,7 @@ fn restored(text: Settings, backup: &Backup<'_>) -> Result<Settings> {
         .chain(DROPPED.map(|name| (name, None)))
         .chain(backup.archive.as_deref().map(|it| ("archive-location", Some(it))));
     let text = changes.try_fold(text, |text, (name, value)| text.set(name, value))?;
-    if backup.is_rehearsal && backup.archive.is_none() {
+    if backup.is_rehearsal {
         return rehearsal::without_archive(text);
     }
 

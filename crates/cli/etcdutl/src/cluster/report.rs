@@ -71,12 +71,11 @@ pub fn restored(
     ))
 }
 
-pub fn rehearsal(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<&str>) -> Result<()> {
+pub fn rehearsal(output: &Path, hosts: &[Host], folders: &[PathBuf]) -> Result<()> {
     let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
-    let backup = archive.map_or_else(|| "The copy makes no backup.".to_owned(), |_| backup_advice(archive));
     out::line(&format!(
         "\nWrote {}, for a rehearsal. Keep applications on the original cluster.\n\
-         Its folders have all data and give full access. Keep them private.\n{backup}\n\n{}\n\
+         Its folders have all data and give full access. Keep them private.\nThe copy makes no backup.\n\n{}\n\
          2. Check the copy, in a new shell:\n\n     . {}\n     etcdctl doctor\n\n\
          3. Afterwards, stop these members, and delete their folders here and on the hosts.",
         output.display(),

@@ -95,7 +95,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let (folders, revision) = layout.write(&backup, Path::new(&snapshot), &warn).map_err(failure)?;
     drop(progress);
     if layout.is_rehearsal {
-        return report::rehearsal(&output, &layout.hosts, &folders, target.as_deref());
+        return report::rehearsal(&output, &layout.hosts, &folders);
     }
     report::restored(&output, &layout.hosts, &folders, revision, target.as_deref(), admin.as_ref())
 }

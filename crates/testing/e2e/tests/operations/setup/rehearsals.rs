@@ -16,7 +16,7 @@ async fn a_rehearsal_uses_neither_the_addresses_nor_the_archive_of_its_original(
     let command = "etcdutl cluster restore backup --output copy --yes --rehearsal";
     setup.refused(command, "Give spare hosts").await;
     setup.refused(&format!("ETCDUTL_ADMIN= {command} n1=localhost:{own}"), "Give spare hosts").await;
-    for archive in ["backup/", "link", "./backup/inner"] {
+    for archive in ["backup/", "link", "./backup/inner", "s3://other/name"] {
         setup.refused(&format!("{command} m1=127.0.0.1:{spare} --archive {archive}"), "must not write").await;
     }
     setup.page.run(&format!("{command} m1=127.0.0.1:{spare}; ! grep -r ^archive- copy")).await;
