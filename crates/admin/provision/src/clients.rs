@@ -8,6 +8,7 @@ use proto::authpb::Permission;
 use proto::authpb::permission::Type;
 use quorate_client::range::prefix_range;
 use quorate_client::{Client, ErrorKind};
+use store::Refusal;
 use syntax::go::quote;
 use tls::{HOLDER_ROLE, HolderKind};
 
@@ -104,8 +105,8 @@ pub async fn add_client(
 ) -> Result<AddedClient> {
     let folder = admin.new_folder(output, user)?;
     let running = Running::connect(admin).await?;
-    let (Running { client, members, users, .. }, earlier) =
-        (&running, admin.ledger()?.current(HolderKind::Client, user));
+    let Running { client, members, users, .. } = &running;
+    let earlier = admin.ledger()?.current(HolderKind::Client, user);
     let exists = users.iter().flatten().any(|it| it == user);
     let is_replaced = *existing == Existing::Replaced;
     if exists && *uses_gateway && !is_replaced {
@@ -216,7 +217,8 @@ async fn replace_password(client: &Client, user: &str, password: Option<&str>, w
     client.user_change_password(user, &new).await?;
 
     // Only a login shows the kind of user. It can also fail because authentication is disabled.
-    let has_none = client.authenticate(user, &new).await.is_err_and(|it| it.to_string().contains("no password user"));
+    let login = client.authenticate(user, &new).await;
+    let has_none = login.is_err_and(|error| error.has_message(Refusal::NoPasswordUser.message()));
     match (has_none, password) {
         (true, Some(_)) => Err(Error::Argument(format!(
             "{user} cannot have a password; nothing was changed. Omit --gateway, or run `remove-client` first"
@@ -234,13 +236,15 @@ async fn end_watches(client: &Client, user: &str, warn: Warn<'_>) -> Result<()> 
         warn(Warning::RolesGrantedAgain(roles.clone()));
     }
 
+    // A failed request may have taken effect, so all roles are granted whatever happens before.
+    let mut result = Ok(());
     for role in &roles {
-        client.user_revoke_role(user, role).await?;
+        result = result.and(client.user_revoke_role(user, role).await.map(drop));
     }
     for role in &roles {
-        client.user_grant_role(user, role).await?;
+        result = result.and(client.user_grant_role(user, role).await.map(drop));
     }
-    Ok(())
+    Ok(result?)
 }
 
 /// Makes the deletion of a user with a password revoke its certificates.

@@ -236,6 +236,11 @@ pub enum Warning {
         /// Whether plain certificates were chosen. Otherwise the authority allows no others.
         is_chosen: bool,
     },
+    /// A lifetime was given, but the operator issues no certificate with it for some hosts.
+    LifetimeNotForHosts {
+        /// Whether they have plain certificates.
+        is_plain: bool,
+    },
     /// Some hosts issue their own certificates for the client port.
     NameConstraints,
     /// These clients still use a certificate of a retired authority.
@@ -332,6 +337,13 @@ impl fmt::Display for Warning {
                 "{}, so {host} cannot renew its certificate. Run `etcdutl cluster renew` in time, and copy its folder \
                  `authority` again",
                 if *is_chosen { "the cluster has plain certificates" } else { "the authority allows no intermediate" }
+            ),
+            Warning::LifetimeNotForHosts { is_plain: true } => out.write_str(
+                "--cert-lifetime does not apply to the hosts, whose plain certificates last as long as the authority",
+            ),
+            Warning::LifetimeNotForHosts { is_plain: false } => out.write_str(
+                "--cert-lifetime does not apply to the hosts, which renew their own certificates. To change that \
+                 lifetime, set issued-cert-lifetime in each etcd.yaml",
             ),
             Warning::NameConstraints => write!(
                 out,

@@ -116,6 +116,11 @@ pub fn renew_folders(
         };
         renewed.folders.push((folder.path, renewal));
     }
+
+    let has_no_expiry = |(_, it): &(PathBuf, Renewal)| matches!(it, Renewal::Authorities { expiry: None, .. });
+    if changes.lifetime.is_some() && renewed.folders.iter().any(has_no_expiry) {
+        warn(Warning::LifetimeNotForHosts { is_plain: admin.is_plain });
+    }
     admin.warn_of_limits(warn).map(|()| renewed)
 }
 

@@ -30,7 +30,7 @@ pub fn add_endpoints() -> Result<(), String> {
         return Ok(());
     }
     let mut ports: Vec<u16> = layout.client_ports().collect();
-    // Whoever types the playground's path means the playground, whichever folder the shell has loaded.
+    // A command with the playground's path is meant for the playground, also if the shell has loaded a folder.
     let ignores_folder = Path::new(&name).components().count() > 1 && has_loaded_folder();
     if ignores_folder {
         cmdline::out::warning("this command goes to the playground, and ignores the folder that this shell has loaded");

@@ -31,6 +31,7 @@ async fn they_are_the_default_and_every_command_keeps_them() {
     ] {
         let output = setup.admin(&format!("etcdutl cluster {command}")).await;
         assert!(!output.contains("BoringSSL") && !output.contains("cannot renew"), "{output}");
+        assert_eq!(output.contains("does not apply to the hosts"), command.contains("--cert-lifetime"), "{output}");
         expect_plain(&setup, host);
     }
 }
@@ -38,7 +39,8 @@ async fn they_are_the_default_and_every_command_keeps_them() {
 #[tokio::test]
 async fn released_folders_renew_themselves_until_one_command_makes_them_plain() {
     let mut setup = released::plan("released-72e1f2da").await;
-    assert!(setup.admin("etcdutl cluster renew").await.contains("BoringSSL"));
+    let output = setup.admin("etcdutl cluster renew --cert-lifetime 1y").await;
+    assert!(output.contains("BoringSSL") && output.contains("set issued-cert-lifetime"), "{output}");
     setup.start_all().await;
     setup.admin("etcdutl cluster add-client app --prefix /app/; cp -r cluster/app old; cp -r cluster/admin copy").await;
     let finding = setup.expect_finding("", "name-constraints").await;
