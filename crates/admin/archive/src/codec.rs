@@ -20,35 +20,42 @@ const CONTENT_BYTES_MAX: u64 = 1 << 30;
 const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
 const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
 /// The type of the stanza with a note. Readers of age files ignore the types that they do not know.
-const NOTE_STANZA: &str = "quorate-digest";
+const NOTE_STANZA: &str = "quorate-state";
 
 /// The public keys for which objects are encrypted. Without any, they are not.
 #[derive(Clone, Default)]
 pub struct Recipients {
     keys: Vec<Arc<dyn age::Recipient + Send + Sync>>,
-    /// The same as one text.
+    /// The same as one text, in which their order does not matter.
     text: String,
 }
 
 impl Recipients {
-    /// Parses keys of the form `age1…`, and those in a file with one on each line.
+    /// Parses keys of the form `age1…`, and those in files with one on each line.
     #[expect(deprecated, reason = "X25519 is the kind of key that `age-keygen` creates by default")]
-    pub fn new(mut keys: Vec<String>, file: Option<&Path>) -> Result<Recipients, Error> {
-        keys.extend(file.map(key_lines).transpose()?.into_iter().flatten());
+    pub fn new(mut keys: Vec<String>, files: &[String]) -> Result<Recipients, Error> {
+        for file in files {
+            keys.extend(key_lines(Path::new(file))?);
+        }
+
         let parse = |(at, key): (usize, &String)| -> Result<Arc<dyn age::Recipient + Send + Sync>, Error> {
             // The text is not repeated, because it may be a secret.
             let problem = match (key.parse::<age::x25519::Recipient>(), key.parse::<age::pq::Recipient>()) {
                 (Ok(key), _) => return Ok(Arc::new(key)),
                 (_, Ok(key)) => return Ok(Arc::new(key)),
                 _ if key.to_uppercase().starts_with(SECRET_PREFIX) => "is a secret key",
-                _ if Path::new(key).is_file() => "is a file, which needs --recipients-file",
+                _ if Path::new(key).is_file() => "is a file; give the key in it, or --recipients-file to the archiver",
+                _ if key.contains(char::is_whitespace) => "has a space, but commas separate keys",
                 _ if key.starts_with("age1") => "is not a public key of age, or is incomplete",
                 _ => "is not a public key of age, which begins with age1",
             };
             Err(Error::Argument(format!("recipient {} {problem}: `age-keygen -y FILE` prints the public key", at + 1)))
         };
-        let recipients =
-            Recipients { keys: keys.iter().enumerate().map(parse).collect::<Result<_, _>>()?, text: keys.concat() };
+        let parsed = keys.iter().enumerate().map(parse).collect::<Result<_, _>>()?;
+
+        keys.sort();
+        keys.dedup();
+        let recipients = Recipients { keys: parsed, text: keys.concat() };
         if !keys.is_empty() {
             recipients.encryptor(None).map_err(|error| Error::Argument(format!("cannot encrypt: {error}")))?;
         }
@@ -68,7 +75,7 @@ impl Recipients {
         u64::from_le_bytes(*tag.as_ref().first_chunk().expect("a tag has 32 bytes"))
     }
 
-    fn encryptor(&self, note: Option<u64>) -> Result<age::Encryptor, age::EncryptError> {
+    fn encryptor(&self, note: Option<Note>) -> Result<age::Encryptor, age::EncryptError> {
         let (first, others) = self.keys.split_first().ok_or(age::EncryptError::MissingRecipients)?;
         let first = WithNote { recipient: &**first, note };
         let others = others.iter().map(|key| &**key as &dyn age::Recipient);
@@ -76,20 +83,20 @@ impl Recipients {
     }
 
     pub(crate) fn seal(&self, timeline: &TimelineId, label: Label, content: &[u8]) -> (Name, Bytes) {
-        self.seal_with_digest(timeline, label, content, None)
+        self.seal_with_note(timeline, label, content, None)
     }
 
-    /// An encrypted object gets the concealed digest as its [note](note_of), because an archiver has no secret key.
-    pub(crate) fn seal_with_digest(
+    /// An encrypted object gets the note, with its digest concealed.
+    pub(crate) fn seal_with_note(
         &self,
         timeline: &TimelineId,
         label: Label,
         content: &[u8],
-        digest: Option<u64>,
+        note: Option<Note>,
     ) -> (Name, Bytes) {
         let mut object = zstd::bulk::compress(content, LEVEL).expect("compression in memory does not fail");
         if !self.keys.is_empty() {
-            let note = digest.map(|digest| self.conceal(timeline, digest));
+            let note = note.map(|note| Note { digest: self.conceal(timeline, note.digest), ..note });
             let encryptor = self.encryptor(note).expect("the recipients were checked");
             let encrypted = encryptor.wrap_output(Vec::with_capacity(object.len() + object.len() / 1024 + 4096));
             let encrypted = encrypted.and_then(|mut writer| writer.write_all(&object).and_then(|()| writer.finish()));
@@ -103,25 +110,37 @@ impl Recipients {
 /// Adds a stanza with a note to those of a recipient. As a recipient of its own, it would need their labels.
 struct WithNote<'a> {
     recipient: &'a dyn age::Recipient,
-    note: Option<u64>,
+    note: Option<Note>,
 }
 
 impl age::Recipient for WithNote<'_> {
     fn wrap_file_key(&self, file_key: &FileKey) -> Result<(Vec<Stanza>, HashSet<String>), age::EncryptError> {
         let (mut stanzas, labels) = self.recipient.wrap_file_key(file_key)?;
-        if let Some(note) = self.note {
-            stanzas.push(Stanza { tag: NOTE_STANZA.to_owned(), args: vec![format!("{note:016x}")], body: Vec::new() });
+        if let Some(Note { digest, auth_revision }) = self.note {
+            let args = vec![digest.to_string(), auth_revision.to_string()];
+            stanzas.push(Stanza { tag: NOTE_STANZA.to_owned(), args, body: Vec::new() });
         }
         Ok((stanzas, labels))
     }
 }
 
-/// The number in the header of an encrypted object, which can be read without a key.
-pub(crate) fn note_of(object: &[u8]) -> Option<u64> {
-    let lines = object.split(|byte| *byte == b'\n').map_while(|line| str::from_utf8(line).ok());
-    let mut header = lines.take_while(|line| !line.starts_with("---"));
-    let note = header.find_map(|line| line.strip_prefix("-> ")?.strip_prefix(NOTE_STANZA))?;
-    u64::from_str_radix(note.trim(), 16).ok()
+/// What the next archiver must know about a chunk. It has no secret key, so this is in the header of an encrypted one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Note {
+    /// Of all keys.
+    pub digest: u64,
+    pub auth_revision: u64,
+}
+
+impl Note {
+    pub fn of(object: &[u8]) -> Option<Note> {
+        let lines = object.split(|byte| *byte == b'\n').map_while(|line| str::from_utf8(line).ok());
+        let mut header = lines.take_while(|line| !line.starts_with("---"));
+        let stanza = header.find_map(|line| line.strip_prefix("-> ")?.strip_prefix(NOTE_STANZA))?;
+
+        let (digest, auth_revision) = stanza.trim().split_once(' ')?;
+        Some(Note { digest: digest.parse().ok()?, auth_revision: auth_revision.parse().ok()? })
+    }
 }
 
 /// The secret keys with which objects are decrypted.
@@ -230,7 +249,7 @@ mod tests {
 
     fn seal(keys: &[String]) -> (Name, Bytes) {
         let label = Label::Part(Part { sequence: 0, time: Time(1), index: 0 });
-        Recipients::new(keys.to_vec(), None).unwrap().seal(&TimelineId::new(1, Time(1)), label, b"content")
+        Recipients::new(keys.to_vec(), &[]).unwrap().seal(&TimelineId::new(1, Time(1)), label, b"content")
     }
 
     #[test]
@@ -250,14 +269,17 @@ mod tests {
     fn a_digest_can_be_compared_only_with_the_recipients() {
         let key = age::pq::Identity::generate();
         let keys = [&key, &age::pq::Identity::generate()].map(|key| key.to_public().to_string());
-        let [both, one] = [&keys[..], &keys[..1]].map(|keys| Recipients::new(keys.to_vec(), None).unwrap());
+        let reversed = [keys[1].clone(), keys[0].clone()];
+        let [both, reversed, one] =
+            [&keys[..], &reversed, &keys[..1]].map(|keys| Recipients::new(keys.to_vec(), &[]).unwrap());
         let timeline = TimelineId::new(1, Time(1));
 
-        let (name, object) = both.seal_with_digest(&timeline, Label::Index(0), b"content", Some(7));
-        assert_eq!(note_of(&object), Some(both.conceal(&timeline, 7)));
-        assert_ne!(note_of(&object), Some(one.conceal(&timeline, 7)));
+        let note = Note { digest: 7, auth_revision: 3 };
+        let (name, object) = both.seal_with_note(&timeline, Label::Index(0), b"content", Some(note));
+        assert_eq!(Note::of(&object), Some(Note { digest: reversed.conceal(&timeline, 7), ..note }));
+        assert_ne!(both.conceal(&timeline, 7), one.conceal(&timeline, 7));
         assert_eq!(identities(key.to_string().expose_secret()).unwrap().open(&name, &object).unwrap(), "content");
-        assert_eq!(note_of(&seal(&keys).1), None);
+        assert_eq!(Note::of(&seal(&keys).1), None);
     }
 
     #[test]
@@ -275,7 +297,7 @@ mod tests {
     fn a_misplaced_secret_is_refused_and_not_shown() {
         let key = age::x25519::Identity::generate();
         let secret = key.to_string().expose_secret().to_owned();
-        for error in [Recipients::new(vec![secret.clone()], None).err(), Identities::read(Path::new(&secret)).err()] {
+        for error in [Recipients::new(vec![secret.clone()], &[]).err(), Identities::read(Path::new(&secret)).err()] {
             let text = error.unwrap().to_string();
             assert!(text.contains("secret key") && !text.contains(&secret), "{text}");
         }

@@ -43,6 +43,11 @@ impl Timeline {
         }
     }
 
+    /// Whether `other` is this timeline, or its last state is one that this timeline's cluster has had.
+    pub fn passes(&self, other: &Timeline) -> bool {
+        self.link(other) >= Link::Passed
+    }
+
     /// Whether `other` is this timeline, or an earlier one of its history.
     pub fn continues(&self, other: &Timeline) -> bool {
         self.link(other) >= Link::Succeeded
@@ -111,11 +116,11 @@ impl Catalog {
         self.heads().into_iter().filter(|head| head.id != *id && head.id.cluster == id.cluster).collect()
     }
 
-    /// The heads that no other one continues. Each ends a history.
+    /// The heads that no other one passes. Each ends a history.
     pub fn tips(&self) -> Vec<&Timeline> {
         let heads = self.heads();
-        let is_continued = |head: &Timeline| heads.iter().any(|other| other.id != head.id && other.continues(head));
-        heads.iter().copied().filter(|head| !is_continued(head)).collect()
+        let is_passed = |head: &Timeline| heads.iter().any(|other| other.id != head.id && other.passes(head));
+        heads.iter().copied().filter(|head| !is_passed(head)).collect()
     }
 
     /// The lineage of a timeline, or else that of one which continues it.

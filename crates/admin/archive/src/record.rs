@@ -100,6 +100,9 @@ pub struct Other {
     /// Whether it is [`Link::Succeeded`].
     #[prost(bool, tag = "6")]
     pub is_succeeded: bool,
+    /// Whether it is [`Link::Passed`].
+    #[prost(bool, tag = "7")]
+    pub is_passed: bool,
 }
 
 /// How a timeline is related to an earlier one. Each link implies those before it.
@@ -107,7 +110,10 @@ pub struct Other {
 pub enum Link {
     /// They may be two histories.
     Separate,
-    /// The cluster of the later one has had the last state of the earlier one.
+    /// The cluster of the later one has had the last state of the earlier one. Their earlier states may differ, so only
+    /// retention relies on this.
+    Passed,
+    /// That cluster has all writes of the earlier one.
     Succeeded,
     /// The earlier one has the period of the later one.
     Included,
@@ -121,6 +127,7 @@ impl Other {
             Other { is_included: true, is_adopted: false, .. } => Link::Owned,
             Other { is_included: true, .. } => Link::Included,
             Other { is_succeeded: true, .. } => Link::Succeeded,
+            Other { is_passed: true, .. } => Link::Passed,
             _ => Link::Separate,
         }
     }
@@ -131,6 +138,7 @@ impl Other {
         self.is_included = link >= Link::Included;
         self.is_adopted = link == Link::Included;
         self.is_succeeded = link == Link::Succeeded;
+        self.is_passed = link == Link::Passed;
     }
 }
 

@@ -70,10 +70,10 @@ impl Observer<'_> {
 
     /// Records the link to a head, and to the timelines before it. A chain has the weaker of its links.
     fn succeed(&self, catalog: &Catalog, head: &Timeline, record: &mut Record) {
-        let is_final = !head.is_unread() && self.has_ended(record, head);
-        let proof = if is_final { (self.proof)(head) } else { Proof::None };
+        let proof = if head.is_unread() { Proof::Missing } else { (self.proof)(head) };
+        let has_ended = self.has_ended(record, head);
         let change = match record.retain().cmp(&head.retain()) {
-            Equal => Change::None,
+            Equal => Change::Equal,
             Greater => Change::Longer,
             Less if self.given.is_some() && !self.is_ambiguous => Change::Shorter,
             Less => Change::ShorterInDoubt,
@@ -82,6 +82,7 @@ impl Observer<'_> {
         for timeline in catalog.timelines.values() {
             let earlier = head.link(timeline);
             let writer = match &head.record {
+                _ if !has_ended => Writer::Running,
                 Some(other) if !other.is_beside(record) => Writer::Stranger,
                 Some(_) if record.has_neighbours => Writer::Neighbour,
                 Some(_) if earlier < Link::Owned => Writer::Stranger,
@@ -149,7 +150,7 @@ impl Observer<'_> {
     fn recorded(&self, heads: &[&Timeline]) -> Retain {
         let recorded = || heads.iter().filter(|head| head.record.is_some());
         match recorded().map(|head| head.retain()).max() {
-            Some(longest) if recorded().any(|head| (self.proof)(head) != Proof::None) => longest,
+            Some(longest) if recorded().any(|head| (self.proof)(head) != Proof::Missing) => longest,
             Some(longest) => longest.max(Retain::DEFAULT),
             None if heads.is_empty() => Retain::DEFAULT,
             None => Retain::Unknown,

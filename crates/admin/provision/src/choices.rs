@@ -30,7 +30,7 @@ impl Choices {
             "--retain and --recipient need --archive".to_owned()
         } else if self.is_plain && self.lifetime.is_some() && self.authority.is_none() {
             "plain certificates last as long as a generated authority; omit --cert-lifetime or --plain-certs".to_owned()
-        } else if let Err(error) = Recipients::new(self.recipients.clone(), None) {
+        } else if let Err(error) = Recipients::new(self.recipients.clone(), &[]) {
             error.to_string()
         } else {
             return Ok(());

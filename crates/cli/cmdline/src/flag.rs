@@ -98,14 +98,14 @@ impl Flag {
             Kind::Int => arg.value_parser(parse_int),
             Kind::Uint => arg.value_parser(parse_uint),
             Kind::Duration => arg.value_parser(go::Duration::parse),
-            Kind::Text => arg,
+            Kind::Text => arg.action(ArgAction::Append),
             Kind::Texts => arg.action(ArgAction::Append).value_parser(go::parse_list),
         }
     }
 
-    /// The value on the command line, if any.
+    /// The last value on the command line, if any.
     fn written<T: Clone + Send + Sync + 'static>(&self, matches: &ArgMatches) -> Option<T> {
-        matches.get_one::<T>(self.name).cloned()
+        matches.get_many::<T>(self.name)?.next_back().cloned()
     }
 
     /// The value of a [`Kind::Bool`] flag.
@@ -138,6 +138,12 @@ impl Flag {
         assert_eq!(self.kind, Kind::Text);
         let default = || self.default.to_owned();
         self.written(matches).unwrap_or_else(default)
+    }
+
+    /// All values of a [`Kind::Text`] flag that are on the command line.
+    pub fn values(&self, matches: &ArgMatches) -> Vec<String> {
+        assert_eq!(self.kind, Kind::Text);
+        matches.get_many::<String>(self.name).unwrap_or_default().cloned().collect()
     }
 
     /// The trimmed, non-empty values of a [`Kind::Texts`] flag.

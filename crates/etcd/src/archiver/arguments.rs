@@ -2,7 +2,6 @@
 
 use archive::Recipients;
 use config::Config;
-use std::path::Path;
 
 /// Whether `--archive-args` has this flag.
 pub(super) fn is_given(config: &Config, flag: &str) -> bool {
@@ -16,9 +15,8 @@ pub(super) fn kept_recipients(config: &Config) -> Vec<String> {
     }
 
     let keys = values(config, "--recipient").flat_map(|keys| keys.split(','));
-    let keys = keys.filter(|&key| Recipients::new(vec![key.to_owned()], None).is_ok());
-    let files =
-        values(config, "--recipients-file").filter(|file| Recipients::new(vec![], Some(Path::new(file))).is_ok());
+    let keys = keys.filter(|&key| Recipients::new(vec![key.to_owned()], &[]).is_ok());
+    let files = values(config, "--recipients-file").filter(|&file| Recipients::new(vec![], &[file.to_owned()]).is_ok());
     keys.map(|key| format!("--recipient={key}")).chain(files.map(|file| format!("--recipients-file={file}"))).collect()
 }
 
@@ -29,9 +27,5 @@ pub(super) fn ambiguity(config: &Config) -> Option<String> {
 }
 
 fn values<'a>(config: &'a Config, flag: &'a str) -> impl Iterator<Item = &'a str> {
-    let words = &config.replaced_archive_args;
-    words.iter().enumerate().filter_map(move |(at, word)| match word.strip_prefix(flag)? {
-        "" => words.get(at + 1).map(String::as_str),
-        rest => rest.strip_prefix('='),
-    })
+    config::argument_values(&config.replaced_archive_args, flag)
 }

@@ -4,19 +4,19 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::rules::{self, Age, Deletion, Kinship, Successor};
+use super::rules::{self, Deletion, Kinship, Standing};
 use crate::catalog::{Catalog, Span, Timeline};
 use crate::name::{BLOCK, Label, Manifest, Name, TimelineId};
 use crate::{Retain, Time};
 
 /// The time that has passed since a time of a timeline.
-type Elapsed<'a> = &'a dyn Fn(&Timeline, Time) -> Duration;
+type Age<'a> = &'a dyn Fn(&Timeline, Time) -> Duration;
 
 /// The period that applies to each timeline.
 type Periods<'a> = BTreeMap<&'a TimelineId, Duration>;
 
 /// The longest retention of the heads that include a timeline, or that may continue it without a proof.
-pub fn retention(catalog: &Catalog, heads: &[&Timeline], timeline: &Timeline, age: Elapsed<'_>) -> Retain {
+pub fn retention(catalog: &Catalog, heads: &[&Timeline], timeline: &Timeline, age: Age<'_>) -> Retain {
     let silence = age(timeline, timeline.active());
     let lineage = catalog.lineage_of(timeline);
     let may_continue = |head: &&&Timeline| {
@@ -28,14 +28,17 @@ pub fn retention(catalog: &Catalog, heads: &[&Timeline], timeline: &Timeline, ag
     heads.iter().filter(may_continue).map(|head| head.retain()).fold(own.unwrap_or(Retain::Unknown), Retain::max)
 }
 
-/// Whether later snapshots can take the place of a timeline.
-fn successor(
+fn standing(
     catalog: &Catalog,
     tips: &[&Timeline],
     periods: &Periods<'_>,
     timeline: &Timeline,
-    age: Elapsed<'_>,
-) -> Successor {
+    age: Age<'_>,
+) -> Standing {
+    if age(timeline, timeline.active()) <= periods[&timeline.id] {
+        return Standing::Recent;
+    }
+
     let age_of = |span: Span<'_>| age(span.timeline, span.snapshot().time);
     let rank = |span: Span<'_>| (span.snapshot().revision, Reverse(age_of(span)));
     let newest = timeline.spans().map(rank).max();
@@ -45,14 +48,14 @@ fn successor(
         age_of(span) >= period && span.snapshot().revision >= timeline.last_revision() && Some(rank(span)) > newest
     };
 
-    let mut successor = Successor::None;
-    for tip in tips.iter().filter(|tip| tip.continues(timeline)) {
-        if tip.id == timeline.id || !catalog.spans().filter(|it| tip.continues(it.timeline)).any(replaces) {
-            return Successor::None;
+    let mut standing = Standing::Last;
+    for tip in tips.iter().filter(|tip| tip.passes(timeline)) {
+        if tip.id == timeline.id || !catalog.spans().filter(|it| tip.passes(it.timeline)).any(replaces) {
+            return Standing::Last;
         }
-        successor = Successor::Complete;
+        standing = Standing::Replaced;
     }
-    successor
+    standing
 }
 
 /// The objects of a timeline that have expired.
@@ -72,7 +75,7 @@ impl Expiry {
     pub fn new(
         catalog: &Catalog,
         least: Option<Retain>,
-        age: Elapsed<'_>,
+        age: Age<'_>,
         kinship: &dyn Fn(&Timeline) -> Kinship,
     ) -> Expiry {
         let heads = catalog.heads();
@@ -85,9 +88,8 @@ impl Expiry {
 
         let mut expiry = Expiry(BTreeMap::new());
         for (id, timeline) in &catalog.timelines {
-            let standing = if age(timeline, timeline.active()) > periods[id] { Age::Outdated } else { Age::Recent };
-            let successor = successor(catalog, &tips, &periods, timeline, age);
-            let expired = match rules::deletion(kinship(timeline), standing, successor) {
+            let standing = standing(catalog, &tips, &periods, timeline, age);
+            let expired = match rules::deletion(kinship(timeline), standing) {
                 Deletion::Nothing => None,
                 Deletion::OldSnapshots => {
                     let snapshots = timeline.spans().map(|span| span.snapshot());
@@ -105,7 +107,7 @@ impl Expiry {
     }
 
     fn keeps_newest_state(&self, catalog: &Catalog, tip: &Timeline) -> bool {
-        let history = catalog.timelines.values().filter(|it| tip.continues(it));
+        let history = catalog.timelines.values().filter(|it| tip.passes(it));
         let last: Vec<Span<'_>> = history.filter_map(|timeline| timeline.spans().next_back()).collect();
         let is_kept = |it: &&Span<'_>| !self.covers(&it.name());
 

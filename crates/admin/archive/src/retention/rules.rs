@@ -5,8 +5,7 @@ use crate::record::Link;
 /// What shows that the archiver's cluster continues an earlier timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proof {
-    /// Nothing does, or that timeline may still grow.
-    None,
+    Missing,
     /// The cluster has had the timeline's last state. It may have reached that state in another way.
     LastState,
     /// The cluster has all writes of the timeline.
@@ -16,6 +15,8 @@ pub enum Proof {
 /// Who has written that timeline.
 #[derive(Clone, Copy)]
 pub enum Writer {
+    /// One that may still run.
+    Running,
     /// This archiver, before a restart. A timeline without a record has no other owner, and counts too.
     Same,
     /// One of several that have run side by side in this place.
@@ -27,7 +28,7 @@ pub enum Writer {
 /// How the archiver's period differs from that of the timeline.
 #[derive(Clone, Copy)]
 pub enum Change {
-    None,
+    Equal,
     Longer,
     Shorter,
     /// It is shorter, but `--retain` is missing or ambiguous.
@@ -37,15 +38,17 @@ pub enum Change {
 /// Decides how the archiver's timeline is linked to an earlier one. Only [`Link::Owned`] can shorten a period.
 pub fn link(proof: Proof, writer: Writer, change: Change) -> Link {
     match (proof, writer, change) {
-        (Proof::None, _, _) => Link::Separate,
-        (Proof::LastState, _, _) => Link::Succeeded,
-        (Proof::AllWrites, Writer::Same, Change::None | Change::Longer | Change::Shorter) => Link::Owned,
+        (Proof::Missing, _, _) => Link::Separate,
+        (Proof::LastState, _, _) => Link::Passed,
+        // A link holds only until the timeline grows. It is recorded now, because a compaction ends the proof.
+        (Proof::AllWrites, Writer::Running, _) => Link::Passed,
+        (Proof::AllWrites, Writer::Same, Change::Equal | Change::Longer | Change::Shorter) => Link::Owned,
         (Proof::AllWrites, Writer::Same, Change::ShorterInDoubt) => Link::Succeeded,
-        (Proof::AllWrites, Writer::Neighbour, Change::None) => Link::Included,
+        (Proof::AllWrites, Writer::Neighbour, Change::Equal) => Link::Included,
         (Proof::AllWrites, Writer::Neighbour, Change::Longer | Change::Shorter | Change::ShorterInDoubt) => {
             Link::Succeeded
         }
-        (Proof::AllWrites, Writer::Stranger, Change::None | Change::Longer) => Link::Included,
+        (Proof::AllWrites, Writer::Stranger, Change::Equal | Change::Longer) => Link::Included,
         // A clone must not shorten the backup of its original.
         (Proof::AllWrites, Writer::Stranger, Change::Shorter | Change::ShorterInDoubt) => Link::Succeeded,
     }
@@ -54,7 +57,7 @@ pub fn link(proof: Proof, writer: Writer, change: Change) -> Link {
 /// How a timeline is related to the archiver that asks.
 #[derive(Clone, Copy)]
 pub enum Kinship {
-    /// It is the archiver's own, or linked to it.
+    /// It is the archiver's own, or an earlier one of its history.
     Linked,
     /// It has ended, and may be of this cluster or of one in its series of restores.
     Ended,
@@ -64,20 +67,15 @@ pub enum Kinship {
     Twin,
 }
 
-/// The age of a timeline's last object, compared with its period. Without a period, it stays recent.
+/// What a timeline is still needed for.
 #[derive(Clone, Copy)]
-pub enum Age {
+pub enum Standing {
+    /// It reaches into its period, or has none.
     Recent,
-    Outdated,
-}
-
-/// What follows a timeline in its history.
-#[derive(Clone, Copy)]
-pub enum Successor {
-    /// No later snapshot is old enough to take its place. The timeline may have the newest state.
-    None,
-    /// Each history that continues it has a later snapshot that serves the whole period.
-    Complete,
+    /// It is older, but no later snapshot can take its place. It may have the newest state of its history.
+    Last,
+    /// It is older, and each history that has passed it has a later snapshot that serves the whole period.
+    Replaced,
 }
 
 /// What is deleted of a timeline.
@@ -90,11 +88,10 @@ pub enum Deletion {
 }
 
 /// Decides what is deleted of a timeline.
-pub fn deletion(kinship: Kinship, age: Age, successor: Successor) -> Deletion {
-    match (kinship, age, successor) {
-        (Kinship::Growing | Kinship::Twin, _, _) => Deletion::Nothing,
-        (Kinship::Linked | Kinship::Ended, Age::Recent, _) => Deletion::OldSnapshots,
-        (Kinship::Linked | Kinship::Ended, Age::Outdated, Successor::None) => Deletion::OldSnapshots,
-        (Kinship::Linked | Kinship::Ended, Age::Outdated, Successor::Complete) => Deletion::Everything,
+pub fn deletion(kinship: Kinship, standing: Standing) -> Deletion {
+    match (kinship, standing) {
+        (Kinship::Growing | Kinship::Twin, _) => Deletion::Nothing,
+        (Kinship::Linked | Kinship::Ended, Standing::Recent | Standing::Last) => Deletion::OldSnapshots,
+        (Kinship::Linked | Kinship::Ended, Standing::Replaced) => Deletion::Everything,
     }
 }

@@ -27,6 +27,8 @@ struct Site {
     /// Without a lineage, only digests prove anything.
     is_etcd: bool,
     has_digests: bool,
+    /// Earlier revisions have no digest.
+    compacted: i64,
     is_full: bool,
     /// Each new archiver has a place of its own.
     is_elsewhere: bool,
@@ -89,8 +91,9 @@ impl Site {
         let (lineage, now) = (self.lineage(archiver.cluster), self.time(archiver.offset));
         let proof = &|timeline: &Timeline| match timeline.leads_to(lineage.as_ref()) {
             true => Proof::AllWrites,
-            false if self.has_digests && self.owners[&timeline.id] == archiver.cluster => Proof::LastState,
-            false => Proof::None,
+            false if !self.has_digests || timeline.last_revision() < self.compacted => Proof::Missing,
+            false if self.owners[&timeline.id] == archiver.cluster => Proof::LastState,
+            false => Proof::Missing,
         };
         let observer = Observer {
             id: &archiver.id,
@@ -380,7 +383,7 @@ fn without_a_proof_only_the_newest_state_stays_and_nobody_is_asked() {
         now: site.time(0),
         given: archiver.given,
         is_ambiguous: false,
-        proof: &|_| Proof::None,
+        proof: &|_| Proof::Missing,
         is_running: &|_| false,
         is_full: false,
     };
@@ -397,6 +400,18 @@ fn an_equal_state_lets_a_killed_archivers_timeline_expire_but_shortens_nothing()
     site.run(10, &mut [&mut archiver]);
     assert_eq!(site.oldest(1), 1);
     site.run(11, &mut [&mut archiver]);
+    assert_eq!(site.catalog.timelines.len(), 1);
+}
+
+#[test]
+fn a_proof_outlasts_an_archiver_that_stops_before_the_killed_one_counts_as_ended() {
+    let mut site = Site { is_etcd: true, has_digests: true, ..Site::default() };
+    let mut killed = site.start(1, hours(4), 0);
+    site.run(4, &mut [&mut killed]);
+    site.session(1, hours(4), 0, 1);
+
+    site.compacted = 5;
+    site.session(1, hours(4), 0, 10);
     assert_eq!(site.catalog.timelines.len(), 1);
 }
 

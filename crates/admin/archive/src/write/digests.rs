@@ -17,18 +17,18 @@ const REVISIONS_MAX: usize = 1 << 19;
 
 /// A put or a deletion, reduced to hashes.
 #[derive(Clone, Copy)]
-pub struct Change {
+pub struct Update {
     revision: i64,
     key: u64,
     /// `None` for a deletion.
     entry: Option<u64>,
 }
 
-impl Change {
-    pub fn new(revision: i64, is_deletion: bool, kv: &KeyValueRef<'_>) -> Change {
+impl Update {
+    pub fn new(revision: i64, is_deletion: bool, kv: &KeyValueRef<'_>) -> Update {
         let mut entry = Fingerprint { changes: 0, hash: revision.cast_unsigned() };
         entry.add(is_deletion, kv);
-        Change { revision, key: XxHash3_64::oneshot(kv.key), entry: (!is_deletion).then_some(entry.hash) }
+        Update { revision, key: XxHash3_64::oneshot(kv.key), entry: (!is_deletion).then_some(entry.hash) }
     }
 }
 
@@ -50,8 +50,8 @@ impl States {
         States { oldest, newest: oldest, recent: VecDeque::from([(0, 0)]), ..States::default() }
     }
 
-    /// Changes must come in the order of their revisions.
-    pub fn apply(&mut self, Change { revision, key, entry }: Change) {
+    /// Updates must come in the order of their revisions.
+    pub fn apply(&mut self, Update { revision, key, entry }: Update) {
         let replaced = match entry {
             Some(entry) => self.entries.insert(key, entry),
             None => self.entries.remove(&key),
@@ -83,7 +83,7 @@ pub enum Digests {
     #[default]
     Unneeded,
     /// The changes that have arrived while the first snapshot is on its way.
-    Waiting(Vec<Change>),
+    Waiting(Vec<Update>),
     Known(States),
 }
 
@@ -95,8 +95,8 @@ impl Digests {
     pub fn add(&mut self, is_deletion: bool, kv: &KeyValueRef<'_>) {
         match self {
             Digests::Unneeded => {}
-            Digests::Waiting(changes) => changes.push(Change::new(kv.mod_revision, is_deletion, kv)),
-            Digests::Known(states) => states.apply(Change::new(kv.mod_revision, is_deletion, kv)),
+            Digests::Waiting(changes) => changes.push(Update::new(kv.mod_revision, is_deletion, kv)),
+            Digests::Known(states) => states.apply(Update::new(kv.mod_revision, is_deletion, kv)),
         }
     }
 
@@ -154,7 +154,7 @@ mod tests {
 
         let mut states = States::new(oldest);
         for row in rows {
-            states.apply(Change::new(row.0, row.2.is_none(), &fields(row)));
+            states.apply(Update::new(row.0, row.2.is_none(), &fields(row)));
         }
         digests.learn(states, rows.last().map_or(oldest, |row| row.0));
         digests

@@ -15,7 +15,7 @@ use store::snapshot::Reader;
 use tokio::time::timeout;
 
 use super::context::{Context, Event};
-use super::digests::{Change, States};
+use super::digests::{States, Update};
 use crate::messages::{AuthState, Fingerprint, Summary};
 use crate::scratch::{self, blocking};
 use crate::{Error, Time};
@@ -132,7 +132,7 @@ fn examine(file: Arc<File>, time: Time, bytes: u64, dir: &Path, needs_states: bo
             fingerprint.add(row.tombstone, &kv);
         }
         if let Some(states) = &mut states {
-            states.apply(Change::new(row.revision.main, row.tombstone, &kv));
+            states.apply(Update::new(row.revision.main, row.tombstone, &kv));
         }
     }
 

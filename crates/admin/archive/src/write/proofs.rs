@@ -10,11 +10,12 @@ use store::{Lineage, Relation};
 
 use super::context::{Context, Followed};
 use crate::catalog::{Catalog, Timeline};
+use crate::codec::Note;
 use crate::location::Indexes;
 use crate::messages::{Header, KvHash};
 use crate::name::{Label, Name, TimelineId};
 use crate::retention::Proof;
-use crate::{Error, Identities, codec};
+use crate::{Error, Identities};
 
 /// The most timelines that are compared with the cluster by their hash. Each hash reads all of a member's data.
 const HASHES_MAX: usize = 4;
@@ -27,40 +28,55 @@ type End = (TimelineId, i64);
 /// The results of comparisons. They cannot be repeated once the cluster has moved on.
 #[derive(Default)]
 pub struct Proofs {
-    has_same_hash: BTreeMap<End, bool>,
-    same_states: BTreeSet<End>,
+    found: BTreeMap<End, Proof>,
+    /// Each hash is requested only once.
+    hashed: BTreeSet<End>,
 }
 
 impl Proofs {
     /// `lineage` is that of the cluster.
     pub fn of(&self, timeline: &Timeline, lineage: Option<&Lineage>) -> Proof {
-        let end = end_of(timeline);
-        if timeline.leads_to(lineage) || self.has_same_hash.get(&end) == Some(&true) {
-            Proof::AllWrites
-        } else if self.same_states.contains(&end) {
-            Proof::LastState
-        } else {
-            Proof::None
+        if timeline.leads_to(lineage) {
+            return Proof::AllWrites;
         }
+        self.found.get(&end_of(timeline)).copied().unwrap_or(Proof::Missing)
     }
 
     /// Compares the cluster with the heads about which lineages say nothing.
     pub async fn compare(&mut self, context: &Context, catalog: &Catalog, followed: &Followed) -> Result<(), Error> {
-        for head in catalog.heads_beside(&followed.timeline).into_iter().rev() {
+        let heads = catalog.heads_beside(&followed.timeline);
+        self.found.retain(|end, _| heads.iter().any(|head| end_of(head) == *end));
+
+        for head in heads.into_iter().rev() {
+            let end = end_of(head);
             let relation = head.lineage().zip(followed.lineage.as_ref()).map(|(one, two)| one.relation(two));
-            if relation.is_some_and(|it| it != Relation::Unknown) || head.last_revision() <= 1 {
+            if relation.is_some_and(|it| it != Relation::Unknown) || end.1 <= 1 || self.found.contains_key(&end) {
                 continue;
             }
 
-            let end = end_of(head);
             let has_digest = head.record.as_ref().is_some_and(|it| it.digest != 0);
             let is_readable = has_digest || head.chunks.last().is_some_and(|chunk| !chunk.suffix.is_encrypted);
-            if is_readable && !self.has_same_hash.contains_key(&end) && self.has_same_hash.len() < HASHES_MAX {
-                self.has_same_hash.insert(end.clone(), has_same_hash(context, head, &followed.client).await?);
+            let may_hash = is_readable && !self.hashed.contains(&end) && self.hashed.len() < HASHES_MAX;
+            let digest = context.digests.lock().at(end.1);
+            if !may_hash && digest.is_none() {
+                continue;
             }
 
-            if self.of(head, None) == Proof::None && has_same_state(context, head).await {
-                self.same_states.insert(end);
+            // If the chunk or the cluster does not answer, the next pass tries again.
+            let Some(last) = last_chunk(context, head, digest).await else { continue };
+            if !has_users(&followed.client, last.auth_revision).await {
+                continue;
+            }
+
+            let mut has_all_writes = false;
+            if may_hash {
+                has_all_writes = has_same_hash(context, head, &followed.client).await?;
+                self.hashed.insert(end.clone());
+            }
+            if has_all_writes {
+                self.found.insert(end, Proof::AllWrites);
+            } else if last.has_same_keys {
+                self.found.insert(end, Proof::LastState);
             }
         }
         Ok(())
@@ -102,18 +118,37 @@ async fn has_same_hash(
     Ok(false)
 }
 
-/// Compares the [digest](super::digests) in the last chunk. If that cannot be read, the next pass tries again.
-async fn has_same_state(context: &Context, timeline: &Timeline) -> bool {
-    let revision = timeline.last_revision();
-    let Some(last) = timeline.chunks.last().filter(|chunk| chunk.label.revision == revision) else { return false };
-    let Some(digest) = context.digests.lock().at(revision) else { return false };
+/// Users and roles are in no hash or digest. A cluster that was restored from an earlier snapshot can lack only them.
+async fn has_users(client: &Client, auth_revision: u64) -> bool {
+    // That of a new cluster is 1.
+    auth_revision <= 1 || client.auth_status().await.is_ok_and(|status| status.auth_revision >= auth_revision)
+}
 
+/// What the last chunk of a timeline says about its last state.
+struct LastChunk {
+    has_same_keys: bool,
+    /// 0 if it is unknown.
+    auth_revision: u64,
+}
+
+/// `digest` is [that](super::digests) of the cluster at the timeline's last revision.
+async fn last_chunk(context: &Context, timeline: &Timeline, digest: Option<u64>) -> Option<LastChunk> {
+    let last = timeline.chunks.last().filter(|chunk| chunk.label.revision == timeline.last_revision())?;
     let name = timeline.name(Label::Chunk(last.label), last.suffix);
-    let Ok(object) = context.location.get(&name).await else { return false };
+    let object = context.location.get(&name).await.ok()?;
+
     if name.suffix.is_encrypted {
-        return codec::note_of(&object) == Some(context.settings.recipients.conceal(&timeline.id, digest));
+        let note = Note::of(&object);
+        let concealed = digest.map(|digest| context.settings.recipients.conceal(&timeline.id, digest));
+        return Some(LastChunk {
+            has_same_keys: note.is_some_and(|note| Some(note.digest) == concealed),
+            auth_revision: note.map_or(0, |note| note.auth_revision),
+        });
     }
 
-    let content = Identities::default().open(&name, &object);
-    content.is_ok_and(|content| Header::decode(content).is_ok_and(|header| header.digest == Some(digest)))
+    let header = Header::decode(Identities::default().open(&name, &object).ok()?).ok()?;
+    Some(LastChunk {
+        has_same_keys: digest.is_some() && header.digest == digest,
+        auth_revision: header.auth.map_or(0, |auth| auth.revision),
+    })
 }

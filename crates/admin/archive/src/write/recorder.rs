@@ -251,6 +251,11 @@ impl Recorder {
             || (self.chunk.confirmed > last.confirmed && self.chunk.confirmed.since(last.confirmed) >= heartbeat)
     }
 
+    /// The last known revision of the users and roles, or 0.
+    pub fn auth_revision(&self) -> u64 {
+        self.header.auth.or(self.last_auth).map_or(0, |auth| auth.revision)
+    }
+
     /// Ends the chunk, possibly within a revision. Returns its label and its content.
     pub fn cut(&mut self) -> (Chunk, Vec<u8>) {
         let (after, auth, auth_covers) = (self.chunk.revision, self.header.auth, self.header.auth_covers);

@@ -18,6 +18,7 @@ use super::recorder::{self, Broken, Probe, Recorder};
 use super::schedule::{Request, Schedule};
 use super::spool::Spool;
 use super::upload::Job;
+use crate::codec::Note;
 use crate::name::{Label, TimelineId};
 use crate::{Retain, Time};
 
@@ -144,10 +145,10 @@ impl Recording {
         if !self.recorder.needs_chunk(heartbeat) {
             return Ok(());
         }
+        let note = digest.map(|digest| Note { digest, auth_revision: self.recorder.auth_revision() });
         let (label, content) = self.recorder.cut();
         self.change_bytes += content.len() as u64;
-        let (name, object) =
-            context.settings.recipients.seal_with_digest(&self.id, Label::Chunk(label), &content, digest);
+        let (name, object) = context.settings.recipients.seal_with_note(&self.id, Label::Chunk(label), &content, note);
         let spooled = match label.sequence - context.position().chunks {
             PENDING_CHUNKS_MAX.. => Err(Broken::TooManyChunks { limit: PENDING_CHUNKS_MAX }),
             _ => {

@@ -19,8 +19,8 @@ use super::recording::HEARTBEAT_INTERVALS;
 use crate::catalog::{Catalog, Timeline};
 use crate::location::{Entry, Indexes};
 use crate::name::{BLOCK, Label, Name, ROOT, TimelineId};
-use crate::record::Record;
-use crate::retention::{Expiry, Observer, Proof};
+use crate::record::{Link, Record};
+use crate::retention::{Expiry, Observer};
 use crate::{Error, Parent, Recipients, Retain, Time, prune};
 
 /// The longest time between passes.
@@ -127,11 +127,11 @@ impl Upkeep<'_> {
         let expiry = observer.review(&mut catalog, &mut self.record);
         self.question =
             context.settings.ambiguity.clone().or_else(|| question(&observer, &catalog, &self.record)).or(unreadable);
-        if context.position().retain.replace(self.record.retain()).is_none() {
+        if context.position().retain.replace(self.record.retain()).is_none() && !observer.is_ambiguous {
             context.report(Event::Retaining { retain: self.record.retain() });
         }
         for head in catalog.heads_beside(id) {
-            let is_other = proof(head) == Proof::None || head.retain() > self.record.retain();
+            let is_other = self.record.link(head) == Link::Separate || head.retain() > self.record.retain();
             if is_other && self.reported.insert(head.id.clone()) {
                 context.report(Event::OtherHistory { timeline: head.id.name.clone(), retain: head.retain() });
             }

@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 use std::io::Write;
-use std::path::Path;
 use std::time::Duration;
 
 use archive::write::{Event, Health, Settings};
@@ -92,6 +91,20 @@ fn tell_member(health: &Health) {
     }
 }
 
+/// The keys of all flags. Only the last file must be usable, so that a forgotten earlier one stops no backup.
+fn recipients(matches: &ArgMatches) -> Result<Recipients> {
+    let keys = archive_flags::recipients(matches)?;
+    let files = RECIPIENTS_FILE.values(matches);
+    match Recipients::new(keys.clone(), &files) {
+        Err(error) if files.len() > 1 => {
+            let recipients = Recipients::new(keys, &files[files.len() - 1..])?;
+            log::line("warn", &format!("only the last --recipients-file is used: {error}"), &[]);
+            Ok(recipients)
+        }
+        result => Ok(result?),
+    }
+}
+
 async fn archive(matches: &ArgMatches) -> Result<()> {
     let location = archive_flags::location("run", matches)?;
     let interval = period(&INTERVAL, matches)?;
@@ -104,8 +117,7 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
     }
 
     let (retain, ambiguity) = retention(matches)?;
-    let keys = archive_flags::recipients(matches)?;
-    let recipients = Recipients::new(keys, given(&RECIPIENTS_FILE, matches).as_deref().map(Path::new))?;
+    let recipients = recipients(matches)?;
     let session = Session::without_login(matches, &[]).await?;
     let (temp_dir, request_timeout) = (archive_flags::temp_dir(matches), session.command_timeout);
     let (may_stop_encrypting, kept) = (

@@ -24,3 +24,11 @@ pub fn split<'a>(items: impl Iterator<Item = &'a str>) -> Vec<String> {
 pub fn name(word: &str) -> &str {
     word.split_once('=').map_or(word, |(name, _)| name)
 }
+
+/// The values that a flag has among the words, each after `=` or as the next word.
+pub fn values<'a>(words: &'a [String], flag: &'a str) -> impl Iterator<Item = &'a str> {
+    words.iter().enumerate().filter_map(move |(at, word)| match word.strip_prefix(flag)? {
+        "" => words.get(at + 1).map(String::as_str),
+        rest => rest.strip_prefix('='),
+    })
+}

@@ -65,6 +65,24 @@ async fn only_the_key_of_a_recipient_reads_an_encrypted_archive() {
     assert!(ran.code != 0 && !ran.stderr.contains(KEYS[0].1), "{ran:?}");
 }
 
+#[tokio::test]
+async fn each_file_of_recipients_counts_and_a_missing_earlier_one_is_named() {
+    let archive = Archive::new();
+    for (number, (recipient, identity)) in KEYS.into_iter().enumerate() {
+        std::fs::write(archive.directory.join(format!("public-{number}")), recipient).expect("a file");
+        std::fs::write(archive.directory.join(format!("secret-{number}")), identity).expect("a file");
+    }
+
+    let flags = "--recipients-file public-0 --recipients-file public-1";
+    let (cluster, _) = archive_secrets(our_program(), flags, &archive).await;
+    for identity in ["secret-0", "secret-1"] {
+        archive.expect(&format!("--identity {identity}"), &cluster.client(), 3).await;
+    }
+
+    let mut archiver = archive.start(&endpoints(&cluster), "--recipients-file gone --recipients-file public-1").await;
+    assert!(archiver.stop().await.log.contains("only the last --recipients-file is used"));
+}
+
 #[cfg(feature = "all")]
 mod with_tools {
     use super::*;

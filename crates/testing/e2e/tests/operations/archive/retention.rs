@@ -283,38 +283,76 @@ mod with_etcd {
         }
     }
 
-    #[tokio::test]
-    async fn the_last_state_stays_if_a_wiped_etcd_repeats_only_its_last_change() {
-        let (mut cluster, client) = single(etcd_3_5("etcd")).await;
+    async fn wipe(cluster: &mut Cluster) -> Client {
+        cluster.crash_all();
+        testkit::damage::wipe(&cluster.members[0].data);
+        cluster.start_all();
+        cluster.leader().await;
+        cluster.client()
+    }
+
+    /// Archives the cluster until a timeline that begins now has expired. Retention has then passed all earlier ones.
+    async fn outlast_a_timeline(cluster: &Cluster, archive: &Archive, flags: &str) {
+        let mut archiver = archive.start(&endpoints(cluster), flags).await;
+        let later = archiver.logged("began a timeline").await["timeline"].clone();
+        put_stored(&cluster.client(), &archiver, "c", "v").await;
+        archiver.stop().await;
+
+        archiver.process.start();
+        let is_removed = async || archive.ranges().await.iter().all(|range| range["timeline"] != later).then_some(());
+        until("the later timeline is removed", is_removed).await;
+        archiver.stop().await;
+    }
+
+    /// A wiped cluster repeats the last change. It has another `value` before it, or else lacks a role.
+    async fn repeated(program: PathBuf, encryption: &str, value: &str) {
+        let (mut cluster, client) = single(program).await;
         let archive = Archive::new();
-        let flags = format!("{SHORT} --recipient {}", KEYS[0].0);
+        let flags = format!("{SHORT} {encryption}");
         std::fs::write(archive.directory.join("key"), KEYS[0].1).expect("a file");
 
         let mut archiver = archive.start(&endpoints(&cluster), &flags).await;
         put(&client, "a", "valuable").await;
         let expected = keys_at(&client, put_stored(&client, &archiver, "b", "same").await).await;
+        if value == "valuable" {
+            client.role_add("lost").await.expect("a role");
+        }
         let timeline = archiver.logged("began a timeline").await["timeline"].clone();
         archiver.stop().await;
 
-        cluster.crash_all();
-        testkit::damage::wipe(&cluster.members[0].data);
-        cluster.start_all();
-        cluster.leader().await;
-        let client = cluster.client();
-        put(&client, "a", "other").await;
+        let client = wipe(&mut cluster).await;
+        put(&client, "a", value).await;
         put(&client, "b", "same").await;
-
-        // The removal of a later timeline shows that retention has passed the first one.
-        let mut archiver = archive.start(&endpoints(&cluster), &flags).await;
-        let later = archiver.logged("began a timeline").await["timeline"].clone();
-        put_stored(&client, &archiver, "c", "v").await;
-        archiver.stop().await;
-        archiver.process.start();
-        let is_removed = async || archive.ranges().await.iter().all(|range| range["timeline"] != later).then_some(());
-        until("the later timeline is removed", is_removed).await;
-        archiver.stop().await;
+        outlast_a_timeline(&cluster, &archive, &flags).await;
 
         assert_eq!(archive.restore(&format!("--identity key --timeline {}", text(&timeline))).await.keys, expected);
+    }
+
+    #[tokio::test]
+    async fn the_last_state_stays_if_the_cluster_has_other_keys_or_lacks_its_roles() {
+        let encryption = format!("--recipient {}", KEYS[0].0);
+        for (release, encryption) in [(etcd_3_5("etcd"), &*encryption), (etcd_3_7("etcd"), "")] {
+            tokio::join!(repeated(release.clone(), encryption, "other"), repeated(release, encryption, "valuable"));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_equal_last_state_does_not_make_a_restore_take_two_histories_for_one() {
+        let (mut cluster, _) = single(etcd_3_5("etcd")).await;
+        let archive = Archive::new();
+        for value in ["valuable", "junk"] {
+            let client = wipe(&mut cluster).await;
+            let mut archiver = archive.start(&endpoints(&cluster), FAST).await;
+            put(&client, "a", value).await;
+            put(&client, "b", "same").await;
+            client.kv().delete("a").await.expect("a deletion");
+            archiver.stored(4).await;
+            archiver.stop().await;
+        }
+        // This archiver finds the last state of both.
+        archive.start(&endpoints(&cluster), FAST).await.stop().await;
+
+        archive.refusal("--rev 2", &["several histories"]).await;
     }
 
     #[tokio::test]
