@@ -16,6 +16,7 @@ use quorate_client::{Client, Trouble};
 use syntax::go;
 
 use super::no_leader::{explain, is_unavailable};
+use crate::certificate;
 use crate::global::Session;
 use crate::print::{Answer, Health};
 
@@ -78,9 +79,16 @@ pub async fn health(matches: &ArgMatches) -> Result<()> {
     log::troubles(&failing);
     session.style.show(&Answer::Health(all))?;
     if unhealthy {
-        return Err(Failure::new(Exit::Error, "unhealthy cluster"));
+        return Err(explained(Failure::new(Exit::Error, "unhealthy cluster"), &session, &failing));
     }
     Ok(())
+}
+
+/// These commands have their own clients, and have logged their troubles already.
+fn explained(mut failure: Failure, session: &Session, troubles: &[Trouble]) -> Failure {
+    let endpoints: Vec<String> = troubles.iter().map(|trouble| trouble.endpoint.clone()).collect();
+    certificate::explain_refusal(&mut failure, &session.certificate, &endpoints, troubles);
+    failure
 }
 
 /// An endpoint is healthy if a linearizable read succeeds or is denied permission, and no alarm is active.
@@ -131,6 +139,7 @@ pub async fn status(matches: &ArgMatches) -> Result<()> {
     let session = open(matches, &[CLUSTER]).await?;
     let mut all = Vec::new();
     let mut failed = false;
+    let mut failing = Vec::new();
     let is_cluster = session.is_on(&CLUSTER, matches)?;
     for endpoint in endpoints(&session, matches).await? {
         // Given endpoints may belong to different clusters, so each needs its own login.
@@ -142,12 +151,13 @@ pub async fn status(matches: &ArgMatches) -> Result<()> {
                 log::troubles(troubles(&error));
                 out::error_line(format_args!("Failed to get the status of endpoint {endpoint} ({error})"));
                 failed = true;
+                failing.extend_from_slice(troubles(&error));
             }
         }
     }
     session.style.show(&Answer::Status(all))?;
     if failed {
-        return Err(Failure::silent(Exit::Error));
+        return Err(explained(Failure::silent(Exit::Error), &session, &failing));
     }
     Ok(())
 }
@@ -166,7 +176,8 @@ pub async fn hash_kv(matches: &ArgMatches) -> Result<()> {
             Err(error) => {
                 log::troubles(troubles(&error));
                 out::error_line(format_args!("Failed to get the hash of endpoint {endpoint} ({error})"));
-                failed = Some(Failure::new(Exit::Error, &error).of_kind(error.kind()));
+                let failure = Failure::new(Exit::Error, &error).of_kind(error.kind());
+                failed = Some(explained(failure, &session, troubles(&error)));
             }
         }
     }

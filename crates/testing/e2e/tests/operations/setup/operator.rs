@@ -51,11 +51,14 @@ async fn an_expired_certificate_is_named_with_its_remedy() {
 async fn a_revoked_certificate_is_named_with_its_remedy() {
     let setup = Setup::start("operator-revoked", 1, "").await;
     setup.admin("etcdutl cluster add-client app --prefix /app/; etcdctl user delete app").await;
-    for line in ["etcdctl doctor", "ETCDCTL_COMMAND_TIMEOUT=500ms etcdctl get /app/a"] {
+    let commands = ["get /app/a", "endpoint status", "endpoint health", "endpoint hashkv"];
+    let lines = commands.map(|command| format!("ETCDCTL_COMMAND_TIMEOUT=500ms etcdctl {command}"));
+    for line in lines.iter().map(String::as_str).chain(["etcdctl doctor"]) {
         let refusal = async || setup.try_as("app", line).await.err().filter(|it| it.contains("cert.pem is revoked"));
         let output = until("the certificate is refused", refusal).await;
         assert!(output.contains("add-client") && !output.contains("--trusted-ca-file"), "{output}");
         assert!(output.lines().last().is_some_and(|last| last.contains("is revoked")), "{output}");
+        assert_eq!(output.matches("cert.pem is revoked").count(), 1, "{output}");
     }
 }
 
