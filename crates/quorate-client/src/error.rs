@@ -239,6 +239,12 @@ impl Error {
         matches!(self, Error::Status(status) if status.message == message)
     }
 
+    /// Whether a login has failed because the user has no password. etcd's client has no typed error for this either.
+    #[doc(hidden)]
+    pub fn is_user_without_password(&self) -> bool {
+        self.has_message("auth: authentication failed, password was given for no password user")
+    }
+
     pub(crate) fn bad_endpoint(endpoint: &str, reason: impl fmt::Display) -> Self {
         Error::Config(ConfigError::Endpoint { endpoint: endpoint.to_owned(), reason: reason.to_string() })
     }

@@ -81,6 +81,8 @@ fn shared(config: &Config) -> BTreeMap<String, String> {
     let settings = [
         ("archive-args", format!("[{}]", archive_flags.collect::<Vec<_>>().join(","))),
         ("archive-location", config.archive_location.clone().unwrap_or_else(|| NOT_SET.to_owned())),
+        ("archive-recipient", archive_recipients(config)),
+        ("archive-retain", archive_retain(config).unwrap_or_else(|| NOT_SET.to_owned())),
         ("audit-log", is_set(config.audit_log.is_some())),
         ("audit-read-prefixes", format!("[{}]", Vec::from_iter(read_prefixes).join(","))),
         ("auth-token", config.auth.tokens.to_string()),
@@ -102,4 +104,24 @@ fn shared(config: &Config) -> BTreeMap<String, String> {
         ("quota-backend-bytes", config.quota_bytes.map_or("no limit".to_owned(), |bytes| bytes.to_string())),
     ];
     settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()
+}
+
+/// The ends of the public keys, which are their checksums. Anything else may be a secret that was given by mistake.
+fn archive_recipients(config: &Config) -> String {
+    let keys = config::argument_values(&config.archive_args, "--recipient").flat_map(|keys| keys.split(','));
+    let public = keys.filter(|key| key.starts_with("age1"));
+    let ends: BTreeSet<&str> = public.filter_map(|key| key.get(key.len().checked_sub(6)?..)).collect();
+    format!("[{}]", ends.iter().map(|end| format!("age1…{end}")).collect::<Vec<_>>().join(","))
+}
+
+fn archive_retain(config: &Config) -> Option<String> {
+    const DAY_SECONDS: u64 = 24 * 60 * 60;
+    let text = config::argument_values(&config.archive_args, "--retain").last()?;
+    Some(match period::parse(text) {
+        Some(period) if period.as_secs() >= DAY_SECONDS && period.as_secs().is_multiple_of(DAY_SECONDS) => {
+            format!("{}d", period.as_secs() / DAY_SECONDS)
+        }
+        Some(period) => format!("{period:?}"),
+        None => text.to_ascii_lowercase(),
+    })
 }

@@ -8,7 +8,6 @@ use proto::authpb::Permission;
 use proto::authpb::permission::Type;
 use quorate_client::range::prefix_range;
 use quorate_client::{Client, ErrorKind};
-use store::Refusal;
 use syntax::go::quote;
 use tls::{HOLDER_ROLE, HolderKind};
 
@@ -218,7 +217,7 @@ async fn replace_password(client: &Client, user: &str, password: Option<&str>, w
 
     // Only a login shows the kind of user. It can also fail because authentication is disabled.
     let login = client.authenticate(user, &new).await;
-    let has_none = login.is_err_and(|error| error.has_message(Refusal::NoPasswordUser.message()));
+    let has_none = login.is_err_and(|error| error.is_user_without_password());
     match (has_none, password) {
         (true, Some(_)) => Err(Error::Argument(format!(
             "{user} cannot have a password; nothing was changed. Omit --gateway, or run `remove-client` first"

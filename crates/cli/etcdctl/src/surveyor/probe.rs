@@ -107,9 +107,7 @@ fn now() -> f64 {
 }
 
 pub fn is_wrong_password(error: &Error) -> bool {
-    // etcd's client has no typed error for this message, so it has no kind.
-    const NO_PASSWORD_USER: &str = "auth: authentication failed, password was given for no password user";
-    error.kind() == ErrorKind::AuthFailed || error.has_message(NO_PASSWORD_USER)
+    error.kind() == ErrorKind::AuthFailed || error.is_user_without_password()
 }
 
 /// The cause of an error at one endpoint.

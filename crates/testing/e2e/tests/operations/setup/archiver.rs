@@ -1,6 +1,7 @@
 //! The archiver that `--archive-location` starts.
 
 use super::Setup;
+use crate::archive::encryption::KEYS;
 use crate::guide::archive::stored;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -117,10 +118,12 @@ async fn it_stores_the_last_changes_when_its_member_stops() {
 #[tokio::test]
 async fn doctor_finds_members_that_would_archive_differently() {
     let mut setup = Setup::plan("setup-different", &["127.0.0.1"; 3], "--archive backup").await;
+    setup.configure(0, &format!("archive-retain: 1y\narchive-recipient: {}\n", KEYS[0].0));
     setup.configure(1, "archive-args: [--retain=30d]\n");
+    setup.configure(2, &format!("archive-retain: 365d\narchive-recipient: {}\n", KEYS[1].0));
     setup.page.run("sed -i '/^archive-location/s/backup/other/' hosts/m3/etcd.yaml").await;
     setup.start_all().await;
-    for setting in ["archive-location", "archive-args"] {
+    for setting in ["archive-location", "archive-args", "30d on m2; 365d on m1 and m3", "[age1…hxk7v8] on m1"] {
         setup.refused("etcdctl doctor --production", setting).await;
     }
 }
