@@ -253,8 +253,13 @@ pub enum Warning {
     NotCopied(PathBuf),
     /// The old folders have no recipient, and an archive reveals only that of the given key.
     OnlyIdentity,
-    /// The archive has this retention, and the old folders another.
-    OtherRetention(archive::Retain),
+    /// The archive and the old folders have different retentions.
+    OtherRetention {
+        /// That of the archive.
+        recorded: archive::Retain,
+        /// That of the folders.
+        given: String,
+    },
     /// The old folders have this location, which is not the one that is restored.
     OtherArchive(String),
     /// The user loses these roles for a moment.
@@ -369,8 +374,8 @@ impl fmt::Display for Warning {
             Warning::OnlyIdentity => {
                 out.write_str("new backups are encrypted only for --identity. Add any other key to archive-recipient")
             }
-            Warning::OtherRetention(retain) => {
-                write!(out, "the archive has the retention {retain}, but that of the old folders will apply")
+            Warning::OtherRetention { recorded, given } => {
+                write!(out, "the archive has the retention {recorded}, but the {given} of the old folders will apply")
             }
             Warning::OtherArchive(former) => {
                 write!(out, "the old folders name another archive, {former}. Check that they are those of this cluster")

@@ -167,21 +167,15 @@ impl<'a> Layout<'a> {
         credentials: Credentials,
         warn: Warn<'_>,
     ) -> Backup<'b> {
-        let has_setting = |part: &str| self.settings().is_some_and(|text| has_archive_arg(&text, part));
-        let (retain, flag) = (state.retain, format!("--retain={}", state.retain));
-        if !state.recipients.is_empty() && !has_setting("--recipient") {
-            warn(Warning::OnlyIdentity);
+        if !self.is_rehearsal {
+            self.compare_archiving(source, state, warn);
         }
-        if retain != Retain::Unknown && has_setting("--retain") && !has_setting(&flag) {
-            warn(Warning::OtherRetention(retain));
-        }
-        let own = archive_location(source).ok().filter(|_| !Path::new(source).is_file());
-        if let Some((former, _)) = self.archive().zip(own).filter(|(former, own)| Path::new(former) != Path::new(own)) {
-            warn(Warning::OtherArchive(former));
-        }
+
+        let retain = state.retain;
         let is_cloud = credentials == Credentials::Cloud && self.admin.is_none();
         let mut archive_args: Vec<String> = state.recipients.iter().map(|key| format!("--recipient={key}")).collect();
-        archive_args.extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then_some(flag));
+        archive_args
+            .extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then(|| format!("--retain={retain}")));
         archive_args.extend(is_cloud.then(|| "--cloud-credentials".to_owned()));
         Backup {
             state,
@@ -190,6 +184,29 @@ impl<'a> Layout<'a> {
             archive_args,
             is_rehearsal: self.is_rehearsal,
             later: Ledger::default(),
+        }
+    }
+
+    /// Warns if the restored cluster will be archived in another way than `source` was.
+    fn compare_archiving(&self, source: &str, state: &Restored, warn: Warn<'_>) {
+        let settings = self.settings();
+        if !state.recipients.is_empty() && !settings.as_ref().is_some_and(|text| has_archive_arg(text, "--recipient")) {
+            warn(Warning::OnlyIdentity);
+        }
+
+        if let Some(given) = settings.as_ref().and_then(given_retain).filter(|_| state.retain != Retain::Unknown) {
+            let is_same = match state.retain.period() {
+                Some(recorded) => period::parse(given) == Some(recorded),
+                None => given.eq_ignore_ascii_case("forever"),
+            };
+            if !is_same {
+                warn(Warning::OtherRetention { recorded: state.retain, given: given.to_owned() });
+            }
+        }
+
+        let own = archive_location(source).ok().filter(|_| !Path::new(source).is_file());
+        if let Some((former, _)) = self.archive().zip(own).filter(|(former, own)| Path::new(former) != Path::new(own)) {
+            warn(Warning::OtherArchive(former));
         }
     }
 
@@ -359,6 +376,15 @@ fn restored(text: Settings, backup: &Backup<'_>) -> Result<Settings> {
     missing
         .filter(|_| text.has("archive-location"))
         .try_fold(text.clone(), |text, flag| text.prepend("archive-args", flag))
+}
+
+/// The retention in the settings, as it is written there.
+fn given_retain(text: &Settings) -> Option<&str> {
+    let in_arguments = || {
+        let (_, rest) = text.get("archive-args")?.rsplit_once("--retain")?;
+        rest.trim_start_matches(['=', ',', ' ']).split(',').next()?.split(" --").next()
+    };
+    text.get("archive-retain").or_else(in_arguments).map(str::trim)
 }
 
 fn has_archive_arg(text: &Settings, part: &str) -> bool {

@@ -128,7 +128,7 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
 fn init(matches: &ArgMatches) -> Result<()> {
     let output = new_directory(matches)?;
     let hosts = Host::parse_all(&flags::words(matches)?).map_err(failure)?;
-    let archive = non_empty(&ARCHIVE, matches)?;
+    let archive = flags::single(&ARCHIVE, matches)?;
     let archive = archive.as_deref().map(provision::archive_location).transpose().map_err(failure)?;
     let choices = Choices {
         lifetime: flags::lifetime(matches)?,
@@ -154,8 +154,9 @@ async fn add_member(matches: &ArgMatches) -> Result<()> {
 async fn add_client(matches: &ArgMatches) -> Result<()> {
     let [user] = names(matches, "give the name of one application, such as: add-client app --prefix /app/")?;
     provision::check_name(&user).map_err(failure)?;
-    let (prefix, is_read_only, lifetime) =
-        (non_empty(&PREFIX, matches)?, READ_ONLY.is_on(matches), flags::lifetime(matches)?);
+    let prefix = flags::single(&PREFIX, matches)?;
+    let is_read_only = READ_ONLY.is_on(matches);
+    let lifetime = flags::lifetime(matches)?;
     let existing = match (REPLACE.is_on(matches), KEEP_ROLES.is_on(matches)) {
         (true, _) => Existing::Replaced,
         (false, true) => Existing::Kept,

@@ -7,6 +7,7 @@ use clap::ArgMatches;
 use cmdline::archive_flags::refuse_ambiguity;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::{Flag, Kind};
+use cmdline::out;
 use cmdline::spec::arguments;
 use cmdline::text::utf8;
 
@@ -42,7 +43,26 @@ pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {
     let period = period::parse(&text).filter(|period| tls::ISSUED_LIFETIMES.contains(period));
     let invalid =
         || Failure::arguments(format!("--cert-lifetime {text:?} is not a period from 2s to 3650d, such as 90d"));
-    Ok(Some(Duration::from_secs(period.ok_or_else(invalid)?.as_secs())))
+    let period = period.ok_or_else(invalid)?;
+
+    if text.strip_suffix('m').is_some_and(|number| number.trim().parse::<u32>().is_ok()) {
+        out::warning(&format!("--cert-lifetime {text} means minutes. For months, write {text}o"));
+    }
+    Ok(Some(Duration::from_secs(period.as_secs())))
+}
+
+/// Like [`non_empty`], for a flag of which a user may expect several values to count.
+pub fn single(flag: &Flag, matches: &ArgMatches) -> Result<Option<String>> {
+    let values = flag.values(matches);
+    if values.iter().any(|value| *value != values[0]) {
+        let advice =
+            if flag.name == PREFIX.name { "Add others with `etcdctl role grant-permission`" } else { "Give one" };
+        return Err(Failure::arguments(format!(
+            "--{} is given several times, but takes one value. {advice}",
+            flag.name
+        )));
+    }
+    non_empty(flag, matches)
 }
 
 /// The value of a flag, if it is given. An empty one may come from an unset variable, and is refused.

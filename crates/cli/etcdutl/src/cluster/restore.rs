@@ -18,7 +18,7 @@ use cmdline::spec::CommandSpec;
 use inspect::words::{count, duration, list};
 use provision::{Admin, Layout};
 
-use super::flags::{self, ADMIN, ARCHIVE, OUTPUT, REHEARSAL, non_empty};
+use super::flags::{self, ADMIN, ARCHIVE, OUTPUT, REHEARSAL};
 use super::report::{self, failure, warn};
 use crate::archive::{FALLBACK_TTL, REV, TIME, restore_flags};
 
@@ -72,7 +72,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut layout = Layout::new(admin.as_ref(), hosts, &output, &warn).map_err(failure)?;
     layout.is_rehearsal = REHEARSAL.is_on(matches);
     layout.check_addresses(&[]).map_err(failure)?;
-    let archive = layout.new_archive(source, non_empty(&ARCHIVE, matches)?.as_deref()).map_err(failure)?;
+    let archive = layout.new_archive(source, flags::single(&ARCHIVE, matches)?.as_deref()).map_err(failure)?;
 
     let progress = Progress::new("listing the archive");
     let options = archive_flags::options(matches, &progress)?;

@@ -13,19 +13,29 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
     assert!(setup.expect_finding("", "short-retention").await.contains("12"));
     setup.refused("etcdutl archive verify backup", "--identity").await;
 
-    setup.admin(&format!("etcdutl cluster restore backup --output new --yes --identity <(echo {identity})")).await;
+    let restore = format!("etcdutl cluster restore backup --identity <(echo {identity})");
+    for (period, warns) in [("720 minutes", false), ("1y", true), ("12h", false)] {
+        let edit = format!("sed -i 's/^archive-retain:.*/archive-retain: {period}/' cluster/m1/etcd.yaml");
+        let output = setup.admin(&format!("{edit}; {restore} --output new --dry-run")).await;
+        assert_eq!(output.contains(&format!("but the {period} of the old folders")), warns, "{output}");
+    }
+    setup.admin(&format!("{restore} --output new --yes")).await;
     setup.admin("diff <(grep ^archive- cluster/m1/etcd.yaml) <(grep ^archive- new/m1/etcd.yaml)").await;
 
     for (flags, text) in [
         ("--archive b --retain 1M", "ambiguous"),
         ("--cert-lifetime 6M", "ambiguous"),
         ("--retain 1y", "need --archive"),
+        ("--archive b --archive c", "several times"),
         ("--archive b --recipient=", "is empty"),
         (&format!("--archive b --recipient {identity}"), "is a secret key"),
         ("--plain-certs --cert-lifetime 1y", "omit"),
     ] {
         setup.refused(&format!("etcdutl cluster init --output other {flags} m1=127.0.0.1"), text).await;
     }
+    setup.refused("etcdutl cluster add-client app --prefix /a/ --prefix /b/", "grant-permission").await;
+    let output = setup.admin("etcdutl cluster add-client app --prefix /a/ --cert-lifetime 6m").await;
+    assert!(output.contains("For months, write 6mo"), "{output}");
 }
 
 #[tokio::test]
