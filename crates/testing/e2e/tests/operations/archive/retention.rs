@@ -340,17 +340,19 @@ mod with_etcd {
     async fn an_equal_last_state_does_not_make_a_restore_take_two_histories_for_one() {
         let (mut cluster, _) = single(etcd_3_5("etcd")).await;
         let archive = Archive::new();
-        for value in ["valuable", "junk"] {
+        for (value, snapshots) in [("valuable", 0), ("junk", 3)] {
             let client = wipe(&mut cluster).await;
-            let mut archiver = archive.start(&endpoints(&cluster), FAST).await;
+            let mut archiver = archive.start(&endpoints(&cluster), &format!("{FAST} --snapshot-interval 50ms")).await;
             put(&client, "a", value).await;
             put(&client, "b", "same").await;
             client.kv().delete("a").await.expect("a deletion");
-            archiver.stored(4).await;
+
+            // After each snapshot, the second archiver compares its cluster with the first timeline.
+            for _ in 0..snapshots {
+                put_in_snapshot(&client, &archiver, "later").await;
+            }
             archiver.stop().await;
         }
-        // This archiver finds the last state of both.
-        archive.start(&endpoints(&cluster), FAST).await.stop().await;
 
         archive.refusal("--rev 2", &["several histories"]).await;
     }
