@@ -99,6 +99,10 @@ pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<I
                 set(response.headers_mut(), PROCESS_HEADER, &transport.process.to_string());
                 response
             }
+            // A stop closes the streams before the port, and their peers connect again at once.
+            Err(Refusal::Unknown) if transport.remotes.load().is_stopped => {
+                text(StatusCode::SERVICE_UNAVAILABLE, "this member is stopping")
+            }
             Err(refusal) => refused(transport, request, refusal),
         });
     set(response.headers_mut(), "x-server-version", version::SERVER);

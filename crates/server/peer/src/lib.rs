@@ -194,7 +194,7 @@ impl Peers {
     pub fn set_remotes(&self, roster: Vec<(MemberId, Vec<String>)>) {
         let _changing = self.transport.changing.lock();
         let before = self.transport.remotes.load_full();
-        let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone() };
+        let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone(), is_stopped: false };
         let others = roster.iter().map(|(id, _)| *id).filter(|&id| id != self.transport.identity.member_id);
         self.transport.sender_filter.set_peers(others.collect());
         for (id, urls) in roster {
@@ -384,7 +384,7 @@ impl Peers {
     /// Stops all links and drops queued messages. Without this call, the tasks that read streams keep running.
     pub fn stop(&self) {
         let _changing = self.transport.changing.lock();
-        let before = self.transport.remotes.swap(Arc::default());
+        let before = self.transport.remotes.swap(Arc::new(Remotes { is_stopped: true, ..Remotes::default() }));
         before.members.values().chain(&before.unlisted).for_each(|remote| remote.stop());
     }
 }

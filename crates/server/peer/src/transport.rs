@@ -64,6 +64,8 @@ pub(super) struct Remotes {
     /// Senders that are not in the member list, because they are new or this member lags. Messages to them use only the
     /// pipeline. The oldest comes first.
     pub unlisted: Vec<Arc<Remote>>,
+    /// Both are empty because this member stops.
+    pub is_stopped: bool,
 }
 
 impl Remotes {

@@ -11,6 +11,18 @@ fn replacing(old: &str, new: &'static str) -> Box<Headers> {
 }
 
 #[tokio::test]
+async fn a_stopping_member_does_not_call_its_peers_unknown() {
+    let one = node(1).await;
+    let two = node(2).await;
+    two.set_peers(&[&one]);
+    two.peers.stop();
+
+    let headers = [VALID_HEADERS, &[("x-raft-to", "2")]].concat();
+    let response = send_request(&two, "GET /raft/stream/message/1", &headers, "").await;
+    assert_eq!(response, (503, "this member is stopping\n".to_owned()));
+}
+
+#[tokio::test]
 async fn refused_peers_get_etcds_responses() {
     let (one, two) = (node(1).await, node(2).await);
     two.set_peers(&[&one]);
