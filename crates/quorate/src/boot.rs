@@ -3,11 +3,11 @@
 //! [`plan()`] determines the member's identity, and writes only if that has changed. [`boot()`] then opens or creates
 //! the data. If either finds damage, [`repair()`] follows.
 
+mod accepted_members;
 mod data_dir;
 mod discovery;
 mod errors;
 mod forced;
-mod hindsight;
 mod identity;
 mod ignored;
 mod import;
@@ -29,9 +29,9 @@ mod wal_dir;
 mod wal_path;
 mod writable;
 
+pub use accepted_members::accepted_members;
 pub use discovery::{Discovered, discover};
 pub use errors::{lost_data, refused, undone_restore, unreadable};
-pub use hindsight::hindsight;
 pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
 pub use refusals::{check_directory, remember_run};
@@ -50,7 +50,7 @@ use member::first_start;
 use member::ids::MemberId;
 use node::Settings;
 use refusals::resolve;
-use store::Hindsight;
+use store::AcceptedMembers;
 use store::roster::Member;
 use tuning::{core_config, store_settings};
 
@@ -82,7 +82,7 @@ pub struct Locks {
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Result<Booted, StartError> {
+pub fn boot(config: &Config, plan: Plan, accepted_members: AcceptedMembers, seed: u64) -> Result<Booted, StartError> {
     writable::check_file_size_limit(config)?;
     let disk = data_dir::open(config)?;
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
@@ -108,7 +108,7 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
         plan.identity,
         plan.start,
         core_config(config, plan.identity, settings.request_timeout, seed),
-        store::Settings { hindsight, ..store_settings(config, plan.identity) },
+        store::Settings { accepted_members, ..store_settings(config, plan.identity) },
     )
     .map_err(|fault| match &fault {
         // Released programs match `Fault` exhaustively, so this case cannot have a variant or a field of its own.

@@ -1,15 +1,15 @@
 //! Keeps members apart that have the same ids and different histories (`docs/decisions/029-histories.md`).
 //!
-//! Members show each other a [`Card`], and exchange no entries if the cards are [apart](Relation::Apart). That stops
+//! Members show each other a [`HistorySummary`], and exchange no entries if the summaries are [apart](Relation::Apart). That stops
 //! nobody. Only a history that is [unconfirmed] stops serving, and only when a peer proves that it has replaced an
 //! older one.
 
 mod at_start;
-mod card;
-mod footprint;
 pub mod saved;
-mod testimony;
+mod stored;
+mod summary;
 pub mod unconfirmed;
+mod witness_reports;
 
 use crate::core::entry::store_entry;
 use crate::ids::{Index, Term};
@@ -17,10 +17,10 @@ use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use raft::{Entry, EntryKind};
 
 pub use at_start::AtStart;
-pub use card::Card;
-pub use footprint::Footprint;
 pub use store::{Lineage, Relation};
-pub use testimony::Testimony;
+pub use stored::StoredHistory;
+pub use summary::HistorySummary;
+pub use witness_reports::WitnessReports;
 
 /// The lineage of a store once it has applied the `entries` of its write-ahead log up to `commit`. The revision does
 /// not advance, so it is a lower bound.
@@ -36,7 +36,7 @@ pub fn committed(store: &Lineage, entries: &[Entry], commit: Index) -> Lineage {
 ///
 /// Two restores of one backup differ only from their first request on. Until then, a restored member recognises the
 /// other by its claim that this member has run. That claim must therefore be false in its own history.
-pub fn first_request(own: &Card) -> Option<InternalRaftRequest> {
+pub fn first_request(own: &HistorySummary) -> Option<InternalRaftRequest> {
     let list = || InternalRaftRequest { alarm: Some(AlarmRequest::default()), ..InternalRaftRequest::default() };
     (own.is_unused_restore || lacks_first_request(&own.lineage)).then(list)
 }

@@ -58,10 +58,10 @@ pub enum Interest {
 
 impl Store {
     /// Reads the `entries` of a log before they are applied, because later ones show the result of earlier ones
-    /// ([`Hindsight`](crate::Hindsight)). Those that are already applied are skipped.
+    /// ([`AcceptedMembers`](crate::AcceptedMembers)). Those that are already applied are skipped.
     pub fn foresee(&mut self, entries: impl Iterator<Item = Entry>) {
         let applied = self.state.applied;
-        self.settings.hindsight.add_entries(&self.state.roster, entries.filter(|entry| entry.index > applied));
+        self.settings.accepted_members.add_entries(&self.state.roster, entries.filter(|entry| entry.index > applied));
     }
 
     /// Applies committed entries, which must directly follow the applied index. They become one frame of the revision

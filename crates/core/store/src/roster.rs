@@ -13,7 +13,7 @@
 //! a mixed cluster refuses the same changes.
 //!
 //! An addition of a learner carries its proposer's `--max-learners`, so that its result never depends on the flags of a
-//! later start. [`Hindsight`](crate::Hindsight) decides about those of etcd and older builds, as far as it can. If the
+//! later start. [`AcceptedMembers`](crate::AcceptedMembers) decides about those of etcd and older builds, as far as it can. If the
 //! flag has made this member refuse one that the leader has accepted, the promotion of that learner still makes it a
 //! voter.
 //!

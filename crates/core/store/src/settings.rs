@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::hindsight::Hindsight;
+use crate::accepted_members::AcceptedMembers;
 use crate::ids::{Index, MemberId};
 use crate::roster::Roster;
 
@@ -27,10 +27,10 @@ pub struct Settings {
     pub reads_index: bool,
     /// The minimum TTL in a grant that etcd or an older build has proposed.
     pub lease_seconds_min: i64,
-    /// `--max-learners`. It decides about an addition only if neither the entry nor `hindsight` does.
+    /// `--max-learners`. It decides about an addition only if neither the entry nor `accepted_members` does.
     pub learners_max: usize,
     /// What is known about the entries to come. [`Store::foresee`](crate::Store::foresee) adds to it.
-    pub hindsight: Hindsight,
+    pub accepted_members: AcceptedMembers,
     /// Whether to report the hash chain after every entry ([`Applied::links`](crate::Applied::links)), for checkers.
     pub reports_links: bool,
 }
@@ -43,7 +43,7 @@ impl Settings {
 
     /// The limit for the addition of `id` at `index`, if that entry carries none. `roster` is the one before it.
     pub fn learners_max_at(&self, roster: &Roster, index: Index, id: MemberId) -> usize {
-        self.hindsight.learners_max(roster, index, id).unwrap_or(self.learners_max)
+        self.accepted_members.learners_max(roster, index, id).unwrap_or(self.learners_max)
     }
 }
 
@@ -61,7 +61,7 @@ impl Default for Settings {
             reads_index: false,
             lease_seconds_min: 2,
             learners_max: 1,
-            hindsight: Hindsight::default(),
+            accepted_members: AcceptedMembers::default(),
             reports_links: false,
         }
     }

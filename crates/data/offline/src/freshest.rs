@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use disk::OsDisk;
-use member::history::{Footprint, Lineage, saved};
+use member::history::{Lineage, StoredHistory, saved};
 use member::ids::Term;
 use member::migration;
 use store::lineage::FOUNDING_TERM;
@@ -54,7 +54,7 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
         result => result,
     };
     let mut found = dirs.iter().map(inspect).collect::<Result<Vec<_>, Error>>()?;
-    let differs = |pair: &&[(Survivor, Footprint)]| pair[0].0.identity.cluster_id != pair[1].0.identity.cluster_id;
+    let differs = |pair: &&[(Survivor, StoredHistory)]| pair[0].0.identity.cluster_id != pair[1].0.identity.cluster_id;
     if let Some([(one, _), (other, _)]) = found.windows(2).find(differs) {
         return Err(Error::Refused(format!(
             "{} belongs to cluster {:x}, but {} to cluster {:x}: they cannot be compared",
@@ -65,15 +65,18 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
         )));
     }
     found.sort_by_key(|(it, _)| std::cmp::Reverse((it.last_term, it.last_index, it.applied, it.revision)));
-    let (mut survivors, footprints): (Vec<Survivor>, Vec<Footprint>) = found.into_iter().unzip();
-    for ((survivor, footprint), history) in survivors.iter_mut().zip(&footprints).zip(histories::numbers(&footprints)) {
-        (survivor.history, survivor.shared_revision) = (history, histories::shared_revision(footprint, &footprints));
+    let (mut survivors, stored_histories): (Vec<Survivor>, Vec<StoredHistory>) = found.into_iter().unzip();
+    for ((survivor, stored_history), history) in
+        survivors.iter_mut().zip(&stored_histories).zip(histories::numbers(&stored_histories))
+    {
+        (survivor.history, survivor.shared_revision) =
+            (history, histories::shared_revision(stored_history, &stored_histories));
     }
     survivors.sort_by_key(|survivor| survivor.history);
     Ok(survivors)
 }
 
-fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprint), Error> {
+fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHistory), Error> {
     match Location::of(dir) {
         Location::Member(root) => {
             let (locked, recovered, defects) = read_logs(&root, lock_timeout)?;
@@ -93,7 +96,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
             };
             let saved = saved::read(&OsDisk::new(&root).map_err(Error::file("open", &root))?);
             let lineage = view.lineage().clone().continuing(saved.as_ref());
-            Ok((survivor, Footprint::new(&lineage, Some(view.roster()), Some(&recovered))))
+            Ok((survivor, StoredHistory::new(&lineage, Some(view.roster()), Some(&recovered))))
         }
         Location::Image(database) if dir.is_dir() => {
             // The lock also keeps etcd from running while its log is read.
@@ -121,7 +124,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
                 FOUNDING_TERM if position.revision == FIRST_REVISION => Lineage::default(),
                 term => Lineage::unmarked(position.applied, term, position.revision),
             };
-            Ok((survivor, Footprint::new(&lineage, None, None)))
+            Ok((survivor, StoredHistory::new(&lineage, None, None)))
         }
         Location::Image(path) => {
             std::fs::metadata(&path).map_err(Error::file("stat", &path))?;

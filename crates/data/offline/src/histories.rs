@@ -2,7 +2,7 @@
 
 use disk::{Disk, Overlay};
 use member::boot::dirs;
-use member::history::{Footprint, Relation, saved};
+use member::history::{Relation, StoredHistory, saved};
 use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{self, Log, Record, Scanned};
 use member::salvage::Source;
@@ -11,18 +11,19 @@ use store::Survey;
 use crate::Error;
 
 /// Numbers the histories from 1. A directory that precedes several of them counts for the first.
-pub(crate) fn numbers(footprints: &[Footprint]) -> Vec<usize> {
+pub(crate) fn numbers(stored_histories: &[StoredHistory]) -> Vec<usize> {
     let mut numbers: Vec<usize> = Vec::new();
-    for footprint in footprints {
-        let is_apart = |other: &Footprint| matches!(footprint.relation(other), Relation::Apart { .. });
-        let fits = |number: &usize| !numbers.iter().zip(footprints).any(|(it, other)| it == number && is_apart(other));
-        numbers.push((1..=footprints.len()).find(fits).expect("one number is still unused"));
+    for stored_history in stored_histories {
+        let is_apart = |other: &StoredHistory| matches!(stored_history.relation(other), Relation::Apart { .. });
+        let fits =
+            |number: &usize| !numbers.iter().zip(stored_histories).any(|(it, other)| it == number && is_apart(other));
+        numbers.push((1..=stored_histories.len()).find(fits).expect("one number is still unused"));
     }
     numbers
 }
 
 /// The last revision that `one` is known to share with every history from which it is apart.
-pub(crate) fn shared_revision(one: &Footprint, all: &[Footprint]) -> Option<i64> {
+pub(crate) fn shared_revision(one: &StoredHistory, all: &[StoredHistory]) -> Option<i64> {
     let shared = |other| match one.relation(other) {
         Relation::Apart { shared } => Some(shared),
         Relation::Same | Relation::Unknown => None,
@@ -43,10 +44,10 @@ pub(crate) fn check_one_history(sources: &[Source]) -> Result<(), Error> {
     if sources.len() < 2 {
         return Ok(());
     }
-    let read: Vec<_> = sources.iter().filter_map(|source| Some((source, footprint(&*source.disk)?))).collect();
-    for (at, (one, footprint)) in read.iter().enumerate() {
+    let read: Vec<_> = sources.iter().filter_map(|source| Some((source, stored_history(&*source.disk)?))).collect();
+    for (at, (one, stored_history)) in read.iter().enumerate() {
         for (other, others) in &read[at + 1..] {
-            if let Relation::Apart { shared } = footprint.relation(others)
+            if let Relation::Apart { shared } = stored_history.relation(others)
                 && cluster_id(&*one.disk).zip(cluster_id(&*other.disk)).is_none_or(|(one, other)| one == other)
             {
                 return Err(Error::Refused(format!(
@@ -62,12 +63,12 @@ pub(crate) fn check_one_history(sources: &[Source]) -> Result<(), Error> {
     Ok(())
 }
 
-fn footprint(disk: &dyn Disk) -> Option<Footprint> {
+fn stored_history(disk: &dyn Disk) -> Option<StoredHistory> {
     let survey = Survey::of(disk, dirs::STORE).ok()?;
     let log = Log::open(&Overlay::new(disk), dirs::LOG, LOG_SEGMENT_BYTES).ok().map(|(_, recovered)| recovered);
     // Damage can hide a later roster.
     let roster = survey.damage.is_none().then_some(&*survey.roster);
-    Some(Footprint::new(&survey.lineage.clone().continuing(saved::read(disk).as_ref()), roster, log.as_ref()))
+    Some(StoredHistory::new(&survey.lineage.clone().continuing(saved::read(disk).as_ref()), roster, log.as_ref()))
 }
 
 fn cluster_id(disk: &dyn Disk) -> Option<u64> {

@@ -48,7 +48,7 @@ pub(super) async fn check(config: &Config, dialer: &Dialer, identity: Identity) 
 /// leader. An older build does not tell, and is believed.
 fn known_revision(survey: &Survey, cluster_id: u64) -> Option<i64> {
     survey.begun(cluster_id).try_fold(1, |highest, (_, list)| {
-        Some(list.card.as_ref().filter(|card| !card.has_leader)?.lineage.revision.max(highest))
+        Some(list.summary.as_ref().filter(|summary| !summary.has_leader)?.lineage.revision.max(highest))
     })
 }
 

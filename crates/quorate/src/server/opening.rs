@@ -47,12 +47,12 @@ async fn attempt(
     plan: Result<Plan, StartError>,
 ) -> Result<(Listeners, Booted), StartError> {
     let plan = plan?;
-    let hindsight = boot::hindsight(dialer, &plan).await;
+    let accepted_members = boot::accepted_members(dialer, &plan).await;
     // Bind before opening the data, so that a port conflict leaves no files behind.
     let listeners = listen(config).await?;
     // A cancelled start ends here. Loading the data cannot be interrupted.
     tokio::task::yield_now().await;
-    Ok((listeners, boot::boot(config, plan, hindsight, seed())?))
+    Ok((listeners, boot::boot(config, plan, accepted_members, seed())?))
 }
 
 async fn listen(config: &Config) -> Result<Listeners, StartError> {

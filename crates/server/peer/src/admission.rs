@@ -13,7 +13,7 @@ use super::{first_start_check, links, other_histories, overdue, remote, witnesse
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
-use member::history::Card;
+use member::history::HistorySummary;
 use member::ids::MemberId;
 use proto::quoratepb::OtherHistory;
 use std::net::SocketAddr;
@@ -107,9 +107,9 @@ pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<I
         });
     set(response.headers_mut(), "x-server-version", version::SERVER);
     // A peer without an origin may be apart only because this member has missed its first start.
-    let lacks_origin = |card: Card| !card.lineage.has_origin();
+    let lacks_origin = |summary: HistorySummary| !summary.lineage.has_origin();
     if response.status() == StatusCode::PRECONDITION_FAILED
-        && headers::card(request.headers()).is_some_and(lacks_origin)
+        && headers::summary(request.headers()).is_some_and(lacks_origin)
     {
         witnesses::ask_soon(transport);
     }
@@ -164,7 +164,7 @@ pub(super) async fn admit(transport: &Arc<Transport>, request: &Request<Incoming
     let from = sender(request.headers())?;
     links::add_unlisted(transport, from, peer_urls(request.headers()));
     first_start_check::note_request(transport, from, request.headers());
-    let is_heard = headers::card(request.headers()).is_some()
+    let is_heard = headers::summary(request.headers()).is_some()
         || overdue::hears(transport, from, peer_urls(request.headers())).await;
     (!is_heard).then(|| text(StatusCode::SERVICE_UNAVAILABLE, "this member has not seen the first start of the sender"))
 }
@@ -189,7 +189,7 @@ fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<R
     let id = sender(headers)?;
     let (other, refusal) = match other_histories::of_sender(transport, headers) {
         Some(other) => (OtherHistory { id: id.0, ..other }, Refusal::History),
-        // etcd and older builds show no card.
+        // etcd and older builds show no summary.
         None if has_diverged(transport, id) => {
             (OtherHistory { id: id.0, peer_urls: peer_urls(headers), ..OtherHistory::default() }, Refusal::Diverged)
         }
@@ -198,8 +198,8 @@ fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<R
     transport.strangers.record_caller(other.clone());
     // A member that returns after `--force-new-cluster` must learn of its removal, and exit. One of a cluster that has
     // begun anew has only the same id.
-    let is_stranger = |card: Card| card.lineage.has_other_origin(&transport.local.card().lineage);
-    if transport.local.is_removed(id) && !headers::card(headers).is_some_and(is_stranger) {
+    let is_stranger = |summary: HistorySummary| summary.lineage.has_other_origin(&transport.local.summary().lineage);
+    if transport.local.is_removed(id) && !headers::summary(headers).is_some_and(is_stranger) {
         return None;
     }
     let mut response = refused(transport, request, refusal);

@@ -56,7 +56,7 @@ async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>,
         None => Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?,
     };
     let mut request = http_client::request(Method::GET, &url, PATH, http_client::no_body());
-    transport.add_identity_and_card(request.headers_mut(), Some(remote.id));
+    transport.add_identity_and_summary(request.headers_mut(), Some(remote.id));
     let response = connection.request(request).await?;
     let (status, headers, body) = http_client::read_response(&url, response).await?;
     remote.keep_connection(connection);

@@ -10,7 +10,7 @@
 //! ends when there is a leader, because that leader has been checked. It must end before this member publishes its
 //! client URLs, since the lists then show that it has run.
 //!
-//! A member that was just restored makes the same check. etcd and older builds show no card, and those that still run the
+//! A member that was just restored makes the same check. etcd and older builds show no summary, and those that still run the
 //! old cluster would undo the restore, or append their entries to the backup.
 
 use super::remote::Remote;
@@ -30,8 +30,8 @@ pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
 pub(super) fn note_request(transport: &Transport, from: MemberId, headers: &HeaderMap) {
     let filter = &transport.sender_filter;
     if !filter.accepts(from) && filter.is_restore() && transport.member(from).is_some() {
-        match headers::card(headers) {
-            Some(card) => filter.record(from, transport.identity.member_id, &[], Some(&card), false),
+        match headers::summary(headers) {
+            Some(summary) => filter.record(from, transport.identity.member_id, &[], Some(&summary), false),
             None => filter.announce(from, headers::peer_urls(headers)),
         }
     }
@@ -58,15 +58,21 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                 // The check has ended meanwhile, so the list may already reflect the current run.
                 _ if transport.sender_filter.accepts(remote.id) => {}
                 // A peer without --initial-advertise-peer-urls announces localhost, which may be this member.
-                Ok(cluster) if is_announced && cluster.card.as_ref().is_some_and(|card| card.id == me) => {}
+                Ok(cluster) if is_announced && cluster.summary.as_ref().is_some_and(|summary| summary.id == me) => {}
                 Ok(mut cluster) if cluster.id == transport.identity.cluster_id => {
-                    if transport.sender_filter.is_restore() && cluster.card.is_some() {
-                        // The cards keep the two apart, so this member can wait until that peer is restored too.
+                    if transport.sender_filter.is_restore() && cluster.summary.is_some() {
+                        // The summaries keep the two apart, so this member can wait until that peer is restored too.
                         cluster.members.clear();
                     }
-                    transport.sender_filter.record(remote.id, me, &cluster.members, cluster.card.as_ref(), is_current);
+                    transport.sender_filter.record(
+                        remote.id,
+                        me,
+                        &cluster.members,
+                        cluster.summary.as_ref(),
+                        is_current,
+                    );
                     may_have_quorum = cluster.members.iter().any(|member| member.id == me)
-                        && cluster.card.as_ref().is_none_or(|card| card.has_leader);
+                        && cluster.summary.as_ref().is_none_or(|summary| summary.has_leader);
                     if let Some(me) = cluster.has_run(me) {
                         return transport.local.has_run(&url, me.clone());
                     }

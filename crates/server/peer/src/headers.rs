@@ -1,7 +1,7 @@
 //! HTTP headers of requests and responses between members.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use member::history::Card;
+use member::history::HistorySummary;
 use member::ids::MemberId;
 use syntax::{Version, hex};
 
@@ -21,17 +21,17 @@ const VERSIONS_HEADER: &str = "x-quorate-versions";
 /// In the response that opens a stream: a number that differs at each start of the sender.
 pub(super) const PROCESS_HEADER: &str = "x-quorate-process";
 
-/// The [`Card`] of the sender. It is in the requests that carry raft's messages or ask for the hash chain, in their
+/// The [`HistorySummary`] of the sender. It is in the requests that carry raft's messages or ask for the hash chain, in their
 /// responses, and in that with the member list.
-const CARD_HEADER: &str = "x-quorate-history";
+const SUMMARY_HEADER: &str = "x-quorate-history";
 
-pub(super) fn set_card(headers: &mut HeaderMap, card: &Card) {
-    set(headers, CARD_HEADER, &card.to_string());
+pub(super) fn set_summary(headers: &mut HeaderMap, summary: &HistorySummary) {
+    set(headers, SUMMARY_HEADER, &summary.to_string());
 }
 
 /// `None` if the sender is etcd or an older Quorate.
-pub(super) fn card(headers: &HeaderMap) -> Option<Card> {
-    Card::parse(header(headers, CARD_HEADER)?)
+pub(super) fn summary(headers: &HeaderMap) -> Option<HistorySummary> {
+    HistorySummary::parse(header(headers, SUMMARY_HEADER)?)
 }
 
 /// The URLs that the sender of a request claims.

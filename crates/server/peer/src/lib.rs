@@ -127,7 +127,7 @@ impl Peers {
             last_round: tokio::sync::Mutex::default(),
             has_quorum_of_witnesses: Default::default(),
             verdicts: locks::Mutex::default(),
-            testimony: locks::Mutex::default(),
+            witness_reports: locks::Mutex::default(),
             refusals: locks::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             rejections: net::Rejections::for_peers(),
             receiving: locks::Mutex::default(),
@@ -143,9 +143,9 @@ impl Peers {
         self.transport.sender_filter.begin(check);
     }
 
-    /// Begins that check for the peers without a card, if this member was just restored.
+    /// Begins that check for the peers without a summary, if this member was just restored.
     pub fn begin_restore_check(&self) {
-        if self.card().is_unused_restore {
+        if self.summary().is_unused_restore {
             self.transport.sender_filter.begin_after_restore();
         }
     }
@@ -176,8 +176,8 @@ impl Peers {
     }
 
     /// What this member tells its peers about its history.
-    pub fn card(&self) -> member::history::Card {
-        self.transport.card()
+    pub fn summary(&self) -> member::history::HistorySummary {
+        self.transport.summary()
     }
 
     /// The peers with this cluster's id and another history. `is_older` is not set.
@@ -312,6 +312,11 @@ impl Peers {
     /// The dialer for connections to members.
     pub fn dialer(&self) -> &Dialer {
         &self.transport.dialer
+    }
+
+    /// The time in which a peer must answer a short request on a new connection. It includes the lookup of its name.
+    pub fn dial_timeout(&self) -> Duration {
+        self.transport.timeouts.dial
     }
 
     /// Serves peers until the future is dropped, which closes every connection. If `tls` is set, TLS is required.

@@ -5,7 +5,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use member::core::Process;
-use member::history::Card;
+use member::history::HistorySummary;
 use member::ids::{Index, MemberId};
 use member::rejoin::{Refusal, Request};
 use proto::etcdserverpb::Member;
@@ -57,8 +57,8 @@ pub trait Local: Send + Sync + 'static {
     /// The member list, sorted by id.
     fn members(&self) -> Vec<Member>;
     /// What this member tells its peers about its history.
-    fn card(&self) -> Card {
-        Card::default()
+    fn summary(&self) -> HistorySummary {
+        HistorySummary::default()
     }
     /// Whether a member was removed from the cluster.
     fn is_removed(&self, id: MemberId) -> bool;

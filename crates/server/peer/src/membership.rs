@@ -1,6 +1,6 @@
 //! Fetches the member list and the versions of a cluster from one of its members.
 
-use member::history::Card;
+use member::history::HistorySummary;
 use member::ids::MemberId;
 use net::{Dialer, http_client};
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub struct Cluster {
     /// The member list, which may be out of date.
     pub members: Vec<Member>,
     /// The history of that member. `None` if it runs etcd or an older Quorate.
-    pub card: Option<Card>,
+    pub summary: Option<HistorySummary>,
 }
 
 impl Cluster {
@@ -50,7 +50,7 @@ pub async fn fetch_cluster(dialer: &Dialer, url: &str, timeout: Duration) -> Res
     let members: Result<Vec<Member>, _> =
         list.iter().map(|one| roster::member_from_json(one.get().as_bytes())).collect();
     let members = members.map_err(|error| FetchError::Invalid(error.to_string()))?;
-    Ok(Cluster { id, members, card: super::headers::card(response.headers()) })
+    Ok(Cluster { id, members, summary: super::headers::summary(response.headers()) })
 }
 
 /// The versions that a member reports.

@@ -1,11 +1,11 @@
 //! The peers that have this cluster's id and another history. `member::history` has the rule.
 //!
-//! Requests and responses carry the card of their sender. Anyone can send a request, so one with another history is
+//! Requests and responses carry the summary of their sender. Anyone can send a request, so one with another history is
 //! only refused and reported. The answer of a member at its listed URL also stops all messages to and from it, until an
 //! answer no longer differs.
 
 use http::HeaderMap;
-use member::history::{Card, Relation};
+use member::history::{HistorySummary, Relation};
 use member::ids::MemberId;
 use proto::quoratepb::OtherHistory;
 
@@ -33,15 +33,15 @@ pub(super) fn list(transport: &Transport) -> Vec<OtherHistory> {
     transport.strangers.list(is_connected).into_iter().filter(|other| !is_replaced(other)).collect()
 }
 
-/// The sender of these headers, if its card is apart from this member's.
+/// The sender of these headers, if its summary is apart from this member's.
 pub(super) fn of_sender(transport: &Transport, headers: &HeaderMap) -> Option<OtherHistory> {
-    let card = headers::card(headers)?;
+    let summary = headers::summary(headers)?;
     let told = header(headers, SHARED_HEADER).and_then(|shared| shared.parse().ok());
-    let shared_revision = match transport.card().relation(&card) {
+    let shared_revision = match transport.summary().relation(&summary) {
         Relation::Apart { shared } => shared.or(told).unwrap_or(0),
         Relation::Same | Relation::Unknown => told?,
     };
-    let Card { id, lineage, .. } = card;
+    let HistorySummary { id, lineage, .. } = summary;
     let peer_urls = headers::peer_urls(headers);
     Some(OtherHistory { id: id.0, peer_urls, revision: lineage.revision, shared_revision, is_older: false })
 }
@@ -61,7 +61,7 @@ pub(super) fn record_answer(transport: &Transport, remote: &Remote, url: &str, h
     let is_apart = other.is_some();
     match other {
         Some(other) => exclude(transport, remote, url, other),
-        None if headers::card(headers).is_some() => transport.strangers.admit(remote.id),
+        None if headers::summary(headers).is_some() => transport.strangers.admit(remote.id),
         // `overdue::check` decides.
         None => {}
     }
@@ -76,7 +76,7 @@ pub(super) fn exclude(transport: &Transport, remote: &Remote, url: &str, other: 
             "remote-peer-id" = %remote.id.hex(),
             "remote-peer-url" = url,
             "remote-revision" = (other.revision > 0).then_some(other.revision),
-            "local-revision" = transport.local.card().lineage.revision,
+            "local-revision" = transport.local.summary().lineage.revision,
             "last-shared-revision" = (other.shared_revision > 0).then_some(other.shared_revision),
             reason = EXPLANATION,
             "a member has another history; no entries are exchanged with it"

@@ -1,4 +1,4 @@
-//! Checks a peer without a card that has run, although this member knows nothing of that start.
+//! Checks a peer without a summary that has run, although this member knows nothing of that start.
 //!
 //! A forgotten host that starts etcd on the data of an earlier cluster has the right cluster id. It could be elected, and
 //! would stop this cluster or append its old entries to it. Two kinds of such peers can be recognised: an initial member
@@ -22,7 +22,7 @@ const ROUNDS: usize = 2;
 /// Anyone can call under any id.
 const VERDICTS_MAX: usize = 64;
 
-/// Whether to read a request without a card. It waits for the check, because etcd repeats a dropped proposal only after
+/// Whether to read a request without a summary. It waits for the check, because etcd repeats a dropped proposal only after
 /// seconds. `peer_urls` are those that the sender names.
 pub(super) async fn hears(transport: &Arc<Transport>, id: MemberId, peer_urls: Vec<String>) -> bool {
     let Some(remote) = transport.member(id) else { return hears_unlisted(transport, id, peer_urls).await };
@@ -40,7 +40,7 @@ async fn hears_unlisted(transport: &Arc<Transport>, id: MemberId, peer_urls: Vec
         let members = transport.local.members();
         // A removed member must get to the refusal that makes it exit.
         let is_known = transport.local.is_removed(id) || members.iter().any(|member| MemberId(member.id) == id);
-        !is_known && transport.card().suspects_unlisted(members.len()) && !transport.testimony.lock().lists(id)
+        !is_known && transport.summary().suspects_unlisted(members.len()) && !transport.witness_reports.lock().lists(id)
     };
     // etcd always names its URLs. Without them a sender gets no response, so it cannot be elected.
     if peer_urls.is_empty() || !is_suspect() {
@@ -82,7 +82,7 @@ pub(super) async fn check(transport: &Transport, remote: &Remote, url: &str) -> 
 
 fn is_unchecked(transport: &Transport, remote: &Remote) -> bool {
     !remote.is_checked.load(Ordering::Relaxed)
-        && transport.card().is_overdue(remote.id, transport.local.members().len())
+        && transport.summary().is_overdue(remote.id, transport.local.members().len())
 }
 
 /// Whether a suspicion outlasts the answers of the witnesses.

@@ -83,7 +83,7 @@ async fn post(
         let path = if is_bound(message) { BOUND_PATH } else { PATH };
         let mut request = http_client::request(Method::POST, url, path, http_client::full_body(bytes.clone()));
         set(request.headers_mut(), "content-type", "application/protobuf");
-        transport.add_identity_and_card(request.headers_mut(), None);
+        transport.add_identity_and_summary(request.headers_mut(), None);
         request
     };
     let response = tokio::time::timeout(transport.timeouts.write + transport.timeouts.read, async {

@@ -125,16 +125,16 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
         Connection::open(&transport.dialer, url, transport.timeouts.dial, transport.timeouts.write).await?;
     let path = format!("{}/{}", kind.path(), transport.identity.member_id.hex());
     let mut request = http_client::request(Method::GET, url, &path, http_client::no_body());
-    transport.add_identity_and_card(request.headers_mut(), Some(remote.id));
+    transport.add_identity_and_summary(request.headers_mut(), Some(remote.id));
     let response = match tokio::time::timeout(transport.timeouts.read, connection.request(request)).await {
         Ok(response) => response?,
         Err(_) => return Err(StreamError::Timeout(transport.timeouts.read)),
     };
     let is_apart = other_histories::record_answer(transport, remote, url, response.headers());
-    let card = headers::card(response.headers());
+    let summary = headers::summary(response.headers());
     match response.status() {
         status if is_apart && status != StatusCode::GONE => Err(StreamError::OtherHistory),
-        StatusCode::OK if card.is_none() && !overdue::check(transport, remote, url).await? => {
+        StatusCode::OK if summary.is_none() && !overdue::check(transport, remote, url).await? => {
             Err(StreamError::OtherHistory)
         }
         StatusCode::OK => {

@@ -2,7 +2,7 @@
 
 use locks::Mutex;
 use member::first_start::{Answer, Check, Needs};
-use member::history::Card;
+use member::history::HistorySummary;
 use member::ids::MemberId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,7 @@ pub(super) struct SenderFilter {
 #[derive(Default)]
 struct State {
     check: Option<Check>,
-    /// Whether this member was just restored. Only the lists of peers without a card count then.
+    /// Whether this member was just restored. Only the lists of peers without a summary count then.
     is_restore: bool,
     /// After a restore, the URLs that the other members have named in their requests.
     announced: BTreeMap<MemberId, Vec<String>>,
@@ -114,12 +114,19 @@ impl SenderFilter {
         reason.or_else(|| awaits_restore.then(no_restore)).filter(|_| !self.accepts(id))
     }
 
-    pub fn record(&self, id: MemberId, me: MemberId, listed: &[Member], card: Option<&Card>, is_current: bool) {
+    pub fn record(
+        &self,
+        id: MemberId,
+        me: MemberId,
+        listed: &[Member],
+        summary: Option<&HistorySummary>,
+        is_current: bool,
+    ) {
         let State { check, failures, .. } = &mut *self.state.lock();
         failures.remove(&id);
         if let Some(check) = check {
-            check.record(id, Answer::of(me, listed, card, is_current));
-            check.note_list(me, listed, card);
+            check.record(id, Answer::of(me, listed, summary, is_current));
+            check.note_list(me, listed, summary);
         }
     }
 

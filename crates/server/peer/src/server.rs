@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
-use super::headers::{header, set, set_card};
+use super::headers::{header, set, set_summary};
 use super::local::LeaseError;
 use super::proof::{self, HasCertificate};
 use super::remote::REFUSAL_LOG_INTERVAL;
@@ -150,7 +150,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         other if other.starts_with(promotion::PREFIX) => (Method::POST, Path::Promotion),
         _ => return text(StatusCode::NOT_FOUND, "404 page not found"),
     };
-    let shows_card = matches!(route, Path::Stream | Path::Members | Path::Chain);
+    let shows_summary = matches!(route, Path::Stream | Path::Members | Path::Chain);
     let mut response = if *request.method() != method {
         let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
         set(response.headers_mut(), "allow", method.as_str());
@@ -180,8 +180,8 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         }
     };
     set(response.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
-    if shows_card {
-        set_card(response.headers_mut(), &transport.card());
+    if shows_summary {
+        set_summary(response.headers_mut(), &transport.summary());
     }
     response
 }
@@ -285,10 +285,10 @@ async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Rep
     if !transport.sender_filter.accepts(message.from) {
         return text(StatusCode::SERVICE_UNAVAILABLE, "this member has just started");
     }
-    // A snapshot has all marks of its sender, and a card only the newest.
+    // A snapshot has all marks of its sender, and a summary only the newest.
     let lineage = message.snapshot.as_ref().and_then(|snapshot| store::snapshot::lineage(&snapshot.data));
     if lineage
-        .is_some_and(|lineage| matches!(transport.local.card().lineage.relation(&lineage), Relation::Apart { .. }))
+        .is_some_and(|lineage| matches!(transport.local.summary().lineage.relation(&lineage), Relation::Apart { .. }))
     {
         if let Some(suppressed) = transport.refusals.lock().due(other_histories::MISMATCH, Instant::now()) {
             tracing::error!("remote-snapshot-sender-id" = %from, reason = other_histories::EXPLANATION, "suppressed-lines" = suppressed, "refused a database snapshot of another history");

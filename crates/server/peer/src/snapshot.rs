@@ -107,7 +107,7 @@ async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message)
                 .inspect_err(|_| remote.mark_url_failed(&url))?;
         let mut request = http_client::request(Method::POST, &url, "/raft/snapshot", body.boxed());
         set(request.headers_mut(), "content-type", "application/octet-stream");
-        transport.add_identity_and_card(request.headers_mut(), Some(remote.id));
+        transport.add_identity_and_summary(request.headers_mut(), Some(remote.id));
         let mut response = std::pin::pin!(async {
             let response = connection.request(request).await?;
             http_client::read_response(&url, response).await

@@ -7,11 +7,11 @@ use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
 use http::HeaderMap;
-use member::history::{Card, Testimony};
+use member::history::{HistorySummary, WitnessReports};
 use member::ids::{Index, MemberId};
 use raft::{Message, MessageKind};
 
-use super::headers::{header, set, set_card, set_identity};
+use super::headers::{header, set, set_identity, set_summary};
 use super::local::Local;
 use super::remote::Remote;
 use super::sender_filter::SenderFilter;
@@ -37,11 +37,11 @@ pub(super) struct Transport {
     /// Drops the messages of unchecked peers during a first start.
     pub sender_filter: SenderFilter,
     pub strangers: Strangers,
-    pub testimony: Mutex<Testimony>,
+    pub witness_reports: Mutex<WitnessReports>,
     /// When the last round of questions to the witnesses began. It is locked during a round.
     pub last_round: tokio::sync::Mutex<Option<tokio::time::Instant>>,
     pub has_quorum_of_witnesses: AtomicBool,
-    /// Whether the unlisted senders without a card that were in doubt are heard.
+    /// Whether the unlisted senders without a summary that were in doubt are heard.
     pub verdicts: Mutex<BTreeMap<MemberId, bool>>,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
@@ -93,9 +93,9 @@ impl Transport {
     }
 
     /// What this member tells its peers about its history.
-    pub fn card(&self) -> Card {
-        let card = self.local.card();
-        self.testimony.lock().amend(card)
+    pub fn summary(&self) -> HistorySummary {
+        let summary = self.local.summary();
+        self.witness_reports.lock().amend(summary)
     }
 
     /// Spawns a task that is aborted when `remote` is stopped.
@@ -117,9 +117,9 @@ impl Transport {
     }
 
     /// Like [`Transport::add_identity`], for a request that a member with another history must refuse.
-    pub fn add_identity_and_card(&self, headers: &mut HeaderMap, to: Option<MemberId>) {
+    pub fn add_identity_and_summary(&self, headers: &mut HeaderMap, to: Option<MemberId>) {
         self.add_identity(headers, to);
-        set_card(headers, &self.card());
+        set_summary(headers, &self.summary());
     }
 
     /// Whether the headers of a request or response carry the id of this cluster. `None` if they carry no id.

@@ -1,4 +1,4 @@
-//! Asks the members that have run in this history what this member has missed. `member::history::Testimony` says why.
+//! Asks the members that have run in this history what this member has missed. `member::history::WitnessReports` says why.
 
 use super::membership::{Cluster, FetchError, fetch_cluster};
 use super::transport::Transport;
@@ -46,10 +46,10 @@ async fn hear(transport: &Transport, member: &Member, members: &[Member]) -> boo
         return false;
     }
     let lists = join_all(member.peer_urls.iter().map(|url| fetch_own_cluster(transport, url))).await;
-    let own = transport.local.card();
+    let own = transport.local.summary();
     let is_known = |id| transport.local.is_removed(id) || members.iter().any(|member| MemberId(member.id) == id);
     lists.iter().flatten().any(|list| {
-        transport.testimony.lock().record(&own, &list.members, list.card.as_ref())
+        transport.witness_reports.lock().record(&own, &list.members, list.summary.as_ref())
             && list.members.iter().all(|listed| is_known(listed.id))
     })
 }

@@ -10,7 +10,7 @@
 //!                                           └────▶ rules ─▶ trail
 //! ```
 //!
-//! The checkers must never ask `Lineage` or `Card`, which they test.
+//! The checkers must never ask `Lineage` or `HistorySummary`, which they test.
 
 mod event;
 pub mod explore;

@@ -136,7 +136,7 @@ fn decide(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> R
 }
 
 fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
-    let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight, dropped } = plan;
+    let Plan { kind, cause, log, prefix, commit, lineage, proof, accepted_members, dropped } = plan;
     crate::log::dropped::keep(disk, &dropped)?;
     // The next steps make the log look whole, so any doubt about its end must be recorded first.
     let was_flush = super::tail::before_repair(disk)?;
@@ -157,7 +157,7 @@ fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Re
     }
     let resident_bytes = settings.resident_bytes.min(RESIDENT_BYTES_MAX);
     let open = if prefix.is_some() { Store::open } else { Store::create };
-    let mut store = open(disk, dirs::STORE, store::Settings { resident_bytes, hindsight, ..settings.clone() })?;
+    let mut store = open(disk, dirs::STORE, store::Settings { resident_bytes, accepted_members, ..settings.clone() })?;
     check(disk, &store, &recovered)?;
     install_pending(disk, &mut store, &recovered)?;
     // Later entries stay in the log, but are not applied: a leader may still replace them.

@@ -1,6 +1,6 @@
-//! Protects a member from a second leader of a term, until the cards show that leader's history.
+//! Protects a member from a second leader of a term, until the summaries show that leader's history.
 //!
-//! Members that were restored again or rolled back can repeat a term whose entries a survivor has committed. Their cards
+//! Members that were restored again or rolled back can repeat a term whose entries a survivor has committed. Their summaries
 //! show that only after their first request, and are compared only now and then. Meanwhile raft would take equal indexes
 //! and terms for equal entries, and append to the survivor's log.
 //!
@@ -10,7 +10,7 @@
 use crate::ids::{MemberId, Term};
 use raft::{Message, MessageKind, Raft};
 
-/// Peers compare their cards three times within this time.
+/// Peers compare their summaries three times within this time.
 const DELAY_MS: u64 = 1_500;
 
 #[derive(Debug, Default)]

@@ -10,7 +10,7 @@
 //! - No message is accepted from a peer that has not answered.
 //! - After one [`Answer::HasRun`], no message is accepted from any peer.
 
-use crate::history::Card;
+use crate::history::HistorySummary;
 use crate::ids::MemberId;
 use std::collections::{BTreeMap, BTreeSet};
 use store::roster::Member;
@@ -32,9 +32,9 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// The answer for the member `me` in a list of its cluster. etcd and older builds show no `card`.
-    pub fn of(me: MemberId, listed: &[Member], card: Option<&Card>, is_current: bool) -> Answer {
-        let is_restored = card.is_some_and(|card| card.lineage.is_restored());
+    /// The answer for the member `me` in a list of its cluster. etcd and older builds show no `summary`.
+    pub fn of(me: MemberId, listed: &[Member], summary: Option<&HistorySummary>, is_current: bool) -> Answer {
+        let is_restored = summary.is_some_and(|summary| summary.lineage.is_restored());
         match listed.iter().find(|member| member.id == me) {
             Some(me) if me.has_run() => Answer::HasRun,
             Some(_) => Answer::NeverRan { is_current, is_restored },
@@ -101,11 +101,11 @@ impl Check {
         self.awaits_restore
     }
 
-    /// Notes the list and the card of a peer. A joining member that has restarted knows the other members only from
+    /// Notes the list and the summary of a peer. A joining member that has restarted knows the other members only from
     /// such lists.
-    pub fn note_list(&mut self, me: MemberId, listed: &[Member], card: Option<&Card>) {
+    pub fn note_list(&mut self, me: MemberId, listed: &[Member], summary: Option<&HistorySummary>) {
         if listed.iter().any(|member| member.id == me) {
-            *self.is_confirmed.get_or_insert(false) |= card.is_none_or(|card| card.is_confirmed);
+            *self.is_confirmed.get_or_insert(false) |= summary.is_none_or(|summary| summary.is_confirmed);
         }
         if let Some(voters) = &mut self.voters {
             voters.extend(listed.iter().filter(|member| member.id != me && !member.is_learner).map(|member| member.id));
@@ -222,16 +222,16 @@ mod tests {
 
     #[test]
     fn a_history_is_unconfirmed_if_all_peers_that_list_the_member_say_so() {
-        let (listed, mut confirmed) = ([Member { id: MemberId(1), ..Member::default() }], Card::default());
+        let (listed, mut confirmed) = ([Member { id: MemberId(1), ..Member::default() }], HistorySummary::default());
         confirmed.is_confirmed = true;
-        for card in [None, Some(&confirmed)] {
+        for summary in [None, Some(&confirmed)] {
             let mut check = Check::new(Needs::EachPeer);
-            check.note_list(MemberId(1), &[], card);
+            check.note_list(MemberId(1), &[], summary);
             assert!(!check.is_unconfirmed());
-            check.note_list(MemberId(1), &listed, Some(&Card::default()));
+            check.note_list(MemberId(1), &listed, Some(&HistorySummary::default()));
             assert!(check.is_unconfirmed());
-            check.note_list(MemberId(1), &listed, card);
-            check.note_list(MemberId(1), &listed, Some(&Card::default()));
+            check.note_list(MemberId(1), &listed, summary);
+            check.note_list(MemberId(1), &listed, Some(&HistorySummary::default()));
             assert!(!check.is_unconfirmed());
         }
     }

@@ -1,6 +1,6 @@
-//! Makes the card of a running member, whose store may still be behind its write-ahead log.
+//! Makes the summary of a running member, whose store may still be behind its write-ahead log.
 
-use super::card::Card;
+use super::summary::HistorySummary;
 use crate::core::Status;
 use store::{Lineage, View};
 
@@ -23,15 +23,15 @@ impl AtStart {
         if view.applied() < self.committed.applied { &self.committed } else { view.lineage() }
     }
 
-    /// The present card of the member.
-    pub fn card(&self, view: &View, status: &Status) -> Card {
+    /// The present summary of the member.
+    pub fn summary(&self, view: &View, status: &Status) -> HistorySummary {
         let (id, has_leader) = (status.id, status.has_live_leader());
-        let mut card = Card::new(id, self.lineage(view).clone(), view.roster());
-        card.has_leader = has_leader;
+        let mut summary = HistorySummary::new(id, self.lineage(view).clone(), view.roster());
+        summary.has_leader = has_leader;
         // After a snapshot from etcd, the lineage has no origin and never gets an id.
-        let is_restored = card.lineage.is_restored() || (self.is_restore && card.lineage.has_origin());
-        card.is_unused_restore = is_restored && !self.has_request && card.lineage.id().is_none();
-        card.is_confirmed = self.is_confirmed;
-        card
+        let is_restored = summary.lineage.is_restored() || (self.is_restore && summary.lineage.has_origin());
+        summary.is_unused_restore = is_restored && !self.has_request && summary.lineage.id().is_none();
+        summary.is_confirmed = self.is_confirmed;
+        summary
     }
 }

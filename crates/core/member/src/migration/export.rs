@@ -192,7 +192,7 @@ fn apply_committed(mut store: Store, mut recovered: Recovered) -> Result<(Store,
     let addition = |entry: &Entry| force_new::command(entry).filter(|change| change.depends_on_flag());
     for run in committed.chunk_by(|_, next| addition(next).is_none()) {
         let view = store.view();
-        let is_open = |id| store.settings().hindsight.learners_max(view.roster(), run[0].index, id).is_none();
+        let is_open = |id| store.settings().accepted_members.learners_max(view.roster(), run[0].index, id).is_none();
         // If only `--max-learners` can decide about a second learner, etcd applies the entries from there on.
         if addition(&run[0]).is_some_and(|it| is_open(it.id)) && view.roster().members().any(|it| it.is_learner) {
             break;

@@ -86,8 +86,8 @@ impl Source {
         let mut v2_store = base.map(|(_, store)| store).unwrap_or_default();
         // etcd 3.5 allows one learner. Later versions have the flag, and their database shows what it has allowed.
         let mut settings = Settings::default();
-        settings.hindsight.add_roster(&stored.roster, Index(0));
-        settings.hindsight.add_entries(&stored.roster, history.iter().chain(&entries).cloned().map(store_entry));
+        settings.accepted_members.add_roster(&stored.roster, Index(0));
+        settings.accepted_members.add_entries(&stored.roster, history.iter().chain(&entries).cloned().map(store_entry));
         let replay = |store: &mut V2Store, entries: &[Entry]| {
             let new = entries.iter().filter(|entry| entry.index > from && !entry.data.is_empty());
             new.for_each(|entry| store.apply(&store_entry(entry.clone()), &settings));

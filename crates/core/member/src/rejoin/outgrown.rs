@@ -33,7 +33,7 @@ pub fn is_outgrown(roster: &Roster, listed: &[Member]) -> bool {
 pub fn abandon_bootstrap(disk: &dyn Disk, id: MemberId) -> Result<Option<String>, Fault> {
     let (_, log) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
     let is_founder = unconfirmed::minutes(disk)?.is_some();
-    if !is_founder || log.hard_state.term > FOUNDING_TERM || !is_bootstrap(&Contents::read(disk)?.cards(id)) {
+    if !is_founder || log.hard_state.term > FOUNDING_TERM || !is_bootstrap(&Contents::read(disk)?.summaries(id)) {
         return Ok(None);
     }
     // Without the logs, this record would look like a loss of data.

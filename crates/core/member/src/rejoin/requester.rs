@@ -10,7 +10,7 @@
 //! - A member never joins under the id of its files.
 
 use super::successor::{has_rejoined, is_successor};
-use crate::history::{Card, Relation};
+use crate::history::{HistorySummary, Relation};
 use crate::ids::MemberId;
 use store::lineage::FOUNDING_TERM;
 use store::roster::{Member, Roster, identity};
@@ -120,10 +120,10 @@ pub enum Objection {
     },
 }
 
-/// Ask this before files are replaced. `own` are the [cards of the member's files](crate::boot::repair::Contents::cards),
+/// Ask this before files are replaced. `own` are the [summaries of the member's files](crate::boot::repair::Contents::summaries),
 /// and `peers` those that members of its cluster have shown. One peer suffices, because it may be the one that leads.
-pub fn objection(own: &[Card], peers: &[Card]) -> Option<Objection> {
-    if own.first().is_some_and(|card| card.is_unused_restore || card.lineage.is_fresh_restore()) {
+pub fn objection(own: &[HistorySummary], peers: &[HistorySummary]) -> Option<Objection> {
+    if own.first().is_some_and(|summary| summary.is_unused_restore || summary.lineage.is_fresh_restore()) {
         return Some(Objection::Restored);
     }
     // A bootstrap is apart from a restore, and from a cluster that began with fewer members, but has nothing to lose.
@@ -132,22 +132,23 @@ pub fn objection(own: &[Card], peers: &[Card]) -> Option<Objection> {
     }
     let with_data = || own.iter().filter(|own| !own.lineage.is_blank());
     let peer = peers.iter().find(|peer| with_data().any(|own| matches!(own.relation(peer), Relation::Apart { .. })))?;
-    let revision = own.iter().map(|card| card.lineage.revision).max()?;
+    let revision = own.iter().map(|summary| summary.lineage.revision).max()?;
     Some(Objection::Apart { revision, peer: peer.id, peer_revision: peer.lineage.revision })
 }
 
-/// Whether the files with these cards have only the entries of a bootstrap.
-pub(super) fn is_bootstrap(own: &[Card]) -> bool {
+/// Whether the files with these summaries have only the entries of a bootstrap.
+pub(super) fn is_bootstrap(own: &[HistorySummary]) -> bool {
     // The parts from the write-ahead log have no revision, so only their term shows that.
-    let is_founding = |part: &Card| part.lineage.term <= FOUNDING_TERM && !part.lineage.is_restored();
+    let is_founding = |part: &HistorySummary| part.lineage.term <= FOUNDING_TERM && !part.lineage.is_restored();
     own.first().is_some_and(|whole| whole.lineage.is_blank()) && own.iter().all(is_founding)
 }
 
 /// Whether the files have committed entries that none of the `peers` has yet. The member must then wait instead of
 /// asking: either they catch up, or they continue without those entries and there is an [`objection`].
-pub fn is_ahead(own: &[Card], peers: &[Card]) -> bool {
-    let precedes =
-        |peer: &Card, own: &Card| peer.lineage.applied < own.lineage.applied && own.relation(peer) == Relation::Same;
+pub fn is_ahead(own: &[HistorySummary], peers: &[HistorySummary]) -> bool {
+    let precedes = |peer: &HistorySummary, own: &HistorySummary| {
+        peer.lineage.applied < own.lineage.applied && own.relation(peer) == Relation::Same
+    };
     !peers.is_empty() && own.first().is_some_and(|own| peers.iter().all(|peer| precedes(peer, own)))
 }
 

@@ -22,7 +22,7 @@ use disk::OsDisk;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use member::boot::Start;
 use member::boot::repair::Contents;
-use member::history::Card;
+use member::history::HistorySummary;
 use member::ids::MemberId;
 use member::log::Identity;
 use member::rejoin::{self, Data, Objection, Refusal, Request, Step};
@@ -261,8 +261,8 @@ impl<'a> Requester<'a> {
                 .map_err(|fault| unreadable(self.config, fault))?;
         }
         let Some(contents) = &self.contents else { return Ok(false) };
-        let peers: Vec<Card> = survey.lists.iter().filter_map(|(_, list)| list.card.clone()).collect();
-        let own = contents.cards(self.data.id().unwrap_or_default());
+        let peers: Vec<HistorySummary> = survey.lists.iter().filter_map(|(_, list)| list.summary.clone()).collect();
+        let own = contents.summaries(self.data.id().unwrap_or_default());
         let Some(objection) = rejoin::objection(&own, &peers) else { return Ok(rejoin::is_ahead(&own, &peers)) };
         let keep = match objection {
             Objection::Restored => {

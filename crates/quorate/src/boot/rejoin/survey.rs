@@ -116,7 +116,7 @@ impl Survey {
 }
 
 fn is_blank(list: &Cluster) -> bool {
-    list.card.as_ref().is_some_and(|card| card.lineage.is_blank())
+    list.summary.as_ref().is_some_and(|summary| summary.lineage.is_blank())
 }
 
 async fn report(dialer: &Dialer, url: &str, members: &[Member]) -> Report {

@@ -8,8 +8,6 @@ use std::time::{Duration, Instant};
 use store::roster::Member;
 use syntax::{Version, version};
 
-/// The timeout for fetching a member's version.
-const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the members may take to apply a new version. It is below the default timeout of `etcdctl`.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The interval at which they are asked meanwhile.
@@ -110,7 +108,8 @@ impl Handle {
         // Without a link, a member of another cluster may be responding at its URL.
         self.peers().active_since(member.id)?;
         for url in &member.peer_urls {
-            if let Some(versions) = peer::fetch_versions(self.peers().dialer(), url, PEER_TIMEOUT).await {
+            if let Some(versions) = peer::fetch_versions(self.peers().dialer(), url, self.peers().dial_timeout()).await
+            {
                 return Some(versions);
             }
         }

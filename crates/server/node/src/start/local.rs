@@ -11,7 +11,7 @@ use disk::{Disk, DiskFile, OsDisk};
 use locks::Mutex;
 use member::boot::{self, ReceivedSnapshots};
 use member::core::{Input, Process, Status};
-use member::history::{AtStart, Card};
+use member::history::{AtStart, HistorySummary};
 use member::ids::{Index, MemberId};
 use peer::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
@@ -146,11 +146,11 @@ impl Local for LocalMember {
         self.view().roster().to_wire()
     }
 
-    fn card(&self) -> Card {
+    fn summary(&self) -> HistorySummary {
         let (view, status) = (self.view.load(), self.status.load());
-        let mut card = self.history.card(&view, &status);
-        card.is_confirmed |= self.handle.upgrade().is_ok_and(|handle| handle.is_confirmed());
-        card
+        let mut summary = self.history.summary(&view, &status);
+        summary.is_confirmed |= self.handle.upgrade().is_ok_and(|handle| handle.is_confirmed());
+        summary
     }
 
     fn is_removed(&self, id: MemberId) -> bool {

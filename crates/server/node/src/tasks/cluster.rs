@@ -69,7 +69,7 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
     let mut changes = handle.status_changes();
     loop {
         let attempt = async {
-            let first = member::history::first_request(&handle.peers().card());
+            let first = member::history::first_request(&handle.peers().summary());
             if let Some(first) = first {
                 handle.propose(first).await?;
             }

@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 
 /// How often the peers that may have an older history are asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many of the URLs that a refused peer names are asked.
 const CALLER_URLS_MAX: usize = 4;
 /// How often the marker is updated.
@@ -69,7 +68,7 @@ fn suspects(handle: &Handle) -> BTreeSet<String> {
 }
 
 async fn fetch(handle: &Handle, url: &str) -> Option<peer::Cluster> {
-    let fetched = peer::fetch_cluster(handle.peers().dialer(), url, PEER_TIMEOUT).await;
+    let fetched = peer::fetch_cluster(handle.peers().dialer(), url, handle.peers().dial_timeout()).await;
     fetched.ok().filter(|peer| peer.id == handle.settings().cluster_id)
 }
 
@@ -86,7 +85,7 @@ async fn is_confirmed_elsewhere(handle: &Handle) -> bool {
     let view = handle.view();
     let connected = view.roster().members().filter(|member| handle.peers().active_since(member.id).is_some());
     let peers = join_all(connected.flat_map(|member| &member.peer_urls).map(|url| fetch(handle, url))).await;
-    peers.into_iter().filter_map(|peer| peer?.card).any(|card| card.confirms(&handle.peers().card()))
+    peers.into_iter().filter_map(|peer| peer?.summary).any(|summary| summary.confirms(&handle.peers().summary()))
 }
 
 /// Raises the alarm, because of the peer at `url`. Returns whether that has succeeded.

@@ -12,8 +12,6 @@ use syntax::member_list::MemberList;
 const INTERVAL: Duration = Duration::from_secs(60);
 /// The pause before a comparison, in which the peers usually apply the same change.
 const DELAY: Duration = Duration::from_secs(1);
-/// The timeout of each request to a peer.
-const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Compares the lists of all reachable peers with this member's, and logs each difference once.
 pub async fn compare_member_lists(handle: Handle) {
@@ -57,7 +55,8 @@ async fn current_lists(handle: &Handle, id: MemberId) -> Option<(MemberList, Mem
             return Some((own, other));
         }
         // etcd and Quorate answer this path after a linearizable read, so the peer then has all changes in `own`.
-        let read = http_client::get(handle.peers().dialer(), url, "/downgrade/enabled", PEER_TIMEOUT).await;
+        let read =
+            http_client::get(handle.peers().dialer(), url, "/downgrade/enabled", handle.peers().dial_timeout()).await;
         read.ok().filter(|response| response.status().is_success())?;
         let other = peer_list(handle, url).await?;
         // If `own` is still current, the peer has no later change either.
@@ -73,7 +72,7 @@ fn own_list(handle: &Handle) -> MemberList {
 }
 
 async fn peer_list(handle: &Handle, url: &str) -> Option<MemberList> {
-    let cluster = peer::fetch_cluster(handle.peers().dialer(), url, PEER_TIMEOUT).await.ok()?;
+    let cluster = peer::fetch_cluster(handle.peers().dialer(), url, handle.peers().dial_timeout()).await.ok()?;
     (cluster.id == handle.settings().cluster_id).then(|| list_of(cluster.members.iter()))
 }
 

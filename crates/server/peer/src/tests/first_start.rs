@@ -42,8 +42,8 @@ async fn a_member_that_has_run_is_notified_and_drops_messages() {
 
 #[tokio::test]
 async fn a_restored_member_hears_a_peer_that_has_moved() {
-    let (moved, card) = (node(1).await, member::history::Card::default().to_string());
-    for header in [("x-peerurls", moved.url.as_str()), ("x-quorate-history", &card)] {
+    let (moved, summary) = (node(1).await, member::history::HistorySummary::default().to_string());
+    for header in [("x-peerurls", moved.url.as_str()), ("x-quorate-history", &summary)] {
         let (restored, closed) = (node(ADDED).await, Ports::reserve());
         restored.peers.transport.sender_filter.begin_after_restore();
         restored.peers.set_remotes([(MemberId(1), vec![format!("http://127.0.0.1:{}", closed.port(0))])].into());

@@ -69,17 +69,19 @@ impl World {
         let is_unknown = either(|receiver, sender| {
             receiver.core.conf_state().voters == [receiver.id()] && receiver.roster().get(sender.id()).is_none()
         });
-        if !self.has_mutant(Mutant::IgnoresCards) && (self.finds_apart(one, other) || self.finds_apart(other, one)) {
+        if !self.has_mutant(Mutant::IgnoresSummaries) && (self.finds_apart(one, other) || self.finds_apart(other, one))
+        {
             return Link::Apart;
         }
         if is_unknown { Link::Unknown } else { Link::Open }
     }
 
-    /// Whether the member at `at` refuses the card of `sender`.
+    /// Whether the member at `at` refuses the summary of `sender`.
     fn finds_apart(&mut self, at: usize, sender: usize) -> bool {
-        let (sent, is_mutant) = (self.running(sender).cards().1.clone(), self.has_mutant(Mutant::ComparesPositions));
+        let (sent, is_mutant) =
+            (self.running(sender).summaries().1.clone(), self.has_mutant(Mutant::ComparesPositions));
         let forgets_restore = self.has_mutant(Mutant::ForgetsRestore);
-        let (own, own_sent) = self.running(at).cards();
+        let (own, own_sent) = self.running(at).summaries();
         let own = if forgets_restore { own_sent } else { own };
         let is_apart = matches!(own.relation(&sent), Relation::Apart { .. })
             || is_mutant && own.lineage.applied > sent.lineage.applied + 1;
@@ -102,8 +104,8 @@ impl World {
             if asked.is_empty() || peer.identity.cluster_id != own.identity.cluster_id {
                 continue;
             }
-            let (me, listed, card) = (own.id(), peer.list(), peer.card());
-            let answer = Answer::of(me, &listed, Some(&card), card.has_leader);
+            let (me, listed, summary) = (own.id(), peer.list(), peer.summary());
+            let answer = Answer::of(me, &listed, Some(&summary), summary.has_leader);
             if answer == Answer::HasRun {
                 let (disk, id) = (own.disk.clone(), own.id());
                 self.remember_run(at, &disk, id);
@@ -114,7 +116,7 @@ impl World {
             }
             let check = self.running(at).first_start.as_mut().expect("the first start is in progress");
             asked.into_iter().for_each(|id| check.record(id, answer));
-            check.note_list(me, &listed, Some(&card));
+            check.note_list(me, &listed, Some(&summary));
         }
     }
 
@@ -157,7 +159,7 @@ impl World {
             self.running(to).core.step(Input::Up { from: message.from, process: member::core::Process::Other });
         }
         if message.kind == MessageKind::Snap {
-            if !self.has_mutant(Mutant::IgnoresCardOfSnapshot) && self.finds_apart(to, from) {
+            if !self.has_mutant(Mutant::IgnoresSummaryOfSnapshot) && self.finds_apart(to, from) {
                 return false;
             }
             let ((meta, content), trail) = (self.running(from).snapshot(), self.applied_trail(from));

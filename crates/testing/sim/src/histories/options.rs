@@ -12,10 +12,10 @@ pub struct Options {
 /// A protection that the driver omits, to test the checkers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// Peers are admitted whatever their cards say.
-    IgnoresCards,
-    /// A snapshot is installed whatever the card of its sender says.
-    IgnoresCardOfSnapshot,
+    /// Peers are admitted whatever their summaries say.
+    IgnoresSummaries,
+    /// A snapshot is installed whatever the summary of its sender says.
+    IgnoresSummaryOfSnapshot,
     /// `--strict-first-start` has no effect.
     IgnoresStrictStart,
     /// A member does not record that a peer has seen it run.
@@ -30,7 +30,7 @@ pub enum Mutant {
     AppliesOwnLimits,
     /// A member stops its history for any peer that is apart.
     StopsForAnyStranger,
-    /// Cards with different positions count as apart.
+    /// Summaries with different positions count as apart.
     ComparesPositions,
     /// A first start waits for a peer with a leader.
     NeverBeginsAnew,
@@ -45,8 +45,8 @@ pub enum Mutant {
 impl Mutant {
     /// Every mutant.
     pub const ALL: [Mutant; 14] = [
-        Mutant::IgnoresCards,
-        Mutant::IgnoresCardOfSnapshot,
+        Mutant::IgnoresSummaries,
+        Mutant::IgnoresSummaryOfSnapshot,
         Mutant::IgnoresStrictStart,
         Mutant::ForgetsRun,
         Mutant::NeverStops,

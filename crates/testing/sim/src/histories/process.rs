@@ -9,7 +9,7 @@ use member::Fault;
 use member::boot::{self, Opened};
 use member::core::{Applied, Apply, Core, Input, Outputs};
 use member::first_start::Check;
-use member::history::{AtStart, Card, Lineage, saved, unconfirmed};
+use member::history::{AtStart, HistorySummary, Lineage, saved, unconfirmed};
 use member::ids::{IdGenerator, MemberId};
 use member::log::{Identity, Log};
 use raft::{Contradiction, Message, Refused, Role, SnapshotMeta};
@@ -31,8 +31,8 @@ pub struct Process {
     history: AtStart,
     /// The last contents of `member/lineage`.
     saved: Option<Lineage>,
-    /// The last card, and what its peers read from its text.
-    card: Option<(Card, Card)>,
+    /// The last summary, and what its peers read from its text.
+    summary: Option<(HistorySummary, HistorySummary)>,
     pub ids: IdGenerator,
     pub incarnation: u64,
     /// The incarnation of each member when it sent its last message.
@@ -73,7 +73,7 @@ impl Process {
             store,
             history,
             saved: None,
-            card: None,
+            summary: None,
             ids: IdGenerator::new(identity.member_id, incarnation),
             incarnation,
             senders: BTreeMap::new(),
@@ -135,21 +135,21 @@ impl Process {
         self.history.lineage(&self.view)
     }
 
-    pub fn card(&self) -> Card {
-        let mut card = self.history.card(&self.view, &self.core.status());
-        card.is_confirmed |= self.first_start.is_none() && !self.is_unconfirmed;
-        card
+    pub fn summary(&self) -> HistorySummary {
+        let mut summary = self.history.summary(&self.view, &self.core.status());
+        summary.is_confirmed |= self.first_start.is_none() && !self.is_unconfirmed;
+        summary
     }
 
-    /// Its card, and the one that its peers receive.
-    pub fn cards(&mut self) -> &(Card, Card) {
+    /// Its summary, and the one that its peers receive.
+    pub fn summaries(&mut self) -> &(HistorySummary, HistorySummary) {
         let now = (self.lineage().applied, self.has_leader());
-        if self.card.as_ref().is_none_or(|(card, _)| (card.lineage.applied, card.has_leader) != now) {
-            let card = self.card();
-            let sent = Card::parse(&card.to_string()).expect("the text of a card is valid");
-            self.card = Some((card, sent));
+        if self.summary.as_ref().is_none_or(|(summary, _)| (summary.lineage.applied, summary.has_leader) != now) {
+            let summary = self.summary();
+            let sent = HistorySummary::parse(&summary.to_string()).expect("the text of a summary is valid");
+            self.summary = Some((summary, sent));
         }
-        self.card.as_ref().expect("it was just made")
+        self.summary.as_ref().expect("it was just made")
     }
 
     pub fn confirm(&mut self) {

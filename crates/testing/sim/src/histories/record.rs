@@ -83,7 +83,7 @@ pub struct Counts {
     pub repairs: u64,
     /// Members that have joined under another id.
     pub rejoins: u64,
-    /// Connections that were refused for their cards.
+    /// Connections that were refused for their summaries.
     pub refusals: u64,
     /// Unconfirmed histories that were stopped.
     pub stops: u64,

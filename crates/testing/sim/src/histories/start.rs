@@ -11,7 +11,7 @@ use disk::{Disk as _, Overlay, SimDisk};
 use member::boot::repair::{self, Contents, Options, Outcome};
 use member::boot::{self, Opened, Start, dirs};
 use member::core::{Config, Input, Timing};
-use member::history::{Card, unconfirmed};
+use member::history::{HistorySummary, unconfirmed};
 use member::ids::{Index, MemberId};
 use member::log::{Identity, Log};
 use member::rejoin::{self, Data, Decision, Leader, Objection, Report, Request, Step};
@@ -265,10 +265,11 @@ impl World {
     /// Refuses a rejoin that would replace what may be the last copy of some writes. Returns whether that is still open.
     fn check_files(&mut self, at: usize, disk: &SimDisk, data: Data, cluster_id: u64) -> Result<bool, Refused> {
         let peers: Vec<usize> = self.peers_in(at, cluster_id).map(|(other, _)| other).collect();
-        let cards: Vec<Card> = peers.into_iter().map(|other| self.running(other).cards().1.clone()).collect();
-        let own = Contents::read(disk)?.cards(data.id().unwrap_or_default());
-        match (rejoin::objection(&own, &cards), self.state.options.mutant) {
-            (None, _) => Ok(rejoin::is_ahead(&own, &cards)),
+        let summaries: Vec<HistorySummary> =
+            peers.into_iter().map(|other| self.running(other).summaries().1.clone()).collect();
+        let own = Contents::read(disk)?.summaries(data.id().unwrap_or_default());
+        match (rejoin::objection(&own, &summaries), self.state.options.mutant) {
+            (None, _) => Ok(rejoin::is_ahead(&own, &summaries)),
             (Some(Objection::Restored), Some(Mutant::RejoinsRestore))
             | (Some(Objection::Apart { .. }), Some(Mutant::RejoinsOtherHistory | Mutant::DeletesOldFiles)) => Ok(false),
             (Some(objection), _) => Err(Refused::Because(objection.to_string())),

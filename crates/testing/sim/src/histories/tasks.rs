@@ -106,7 +106,7 @@ impl World {
             own.is_unconfirmed = unconfirmed::minutes(&own.disk).expect("the disk is healthy").is_some();
             self.state.machines[at].directory.was_told = false;
         }
-        if history::first_request(&self.running(at).card()).is_some_and(|first| !self.propose(at, first)) {
+        if history::first_request(&self.running(at).summary()).is_some_and(|first| !self.propose(at, first)) {
             return;
         }
         let own = self.running(at);
@@ -148,13 +148,13 @@ impl World {
     }
 
     fn is_confirmed_elsewhere(&mut self, at: usize) -> bool {
-        let own = self.running(at).cards().0.clone();
+        let own = self.running(at).summaries().0.clone();
         self.machines().any(|other| {
             self.is_open(at, other) && {
                 let peer = self.running(other);
-                let mut card = peer.cards().1.clone();
-                card.is_confirmed = peer.card().is_confirmed;
-                card.confirms(&own)
+                let mut summary = peer.summaries().1.clone();
+                summary.is_confirmed = peer.summary().is_confirmed;
+                summary.confirms(&own)
             }
         })
     }

@@ -11,8 +11,8 @@ const RARE_SEEDS: [u64; 6] = [2379, 11429, 5869, 8892, 8405, 4528];
 
 /// Each mutant, the rule that it breaks, and a case that shows it.
 const MUTANTS: [(Mutant, Rule, &str); Mutant::ALL.len()] = [
-    (Mutant::IgnoresCards, Rule::NoExchange, "grown-rolling twin0"),
-    (Mutant::IgnoresCardOfSnapshot, Rule::NoExchange, "outage rollback0"),
+    (Mutant::IgnoresSummaries, Rule::NoExchange, "grown-rolling twin0"),
+    (Mutant::IgnoresSummaryOfSnapshot, Rule::NoExchange, "outage rollback0"),
     (Mutant::IgnoresStrictStart, Rule::NoSecondCluster, "outage strict wipe0 wipe1"),
     (Mutant::ForgetsRun, Rule::NoSecondCluster, "absent wipe0 wipe1"),
     (Mutant::NeverStops, Rule::NoSecondCluster, "grown-rolling wipe0"),

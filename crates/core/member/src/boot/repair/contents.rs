@@ -7,7 +7,7 @@ use super::suffix::Suffix;
 use crate::Fault;
 use crate::boot::dirs;
 use crate::boot::progress::Progress;
-use crate::history::{self, Card, Lineage};
+use crate::history::{self, HistorySummary, Lineage};
 use crate::ids::{Index, MemberId, Term};
 use disk::Disk;
 use store::lineage::FOUNDING_TERM;
@@ -63,10 +63,10 @@ impl Contents {
         Contents { store, log, earlier, tail, both, saved, reached, is_unused_restore, is_known: true }
     }
 
-    /// The cards that the member `id` would show: first for the whole, and then for each part of these files.
-    pub fn cards(&self, id: MemberId) -> Vec<Card> {
-        let parts = self.parts().map(|part| Card::new(id, part.clone(), &Roster::default()));
-        let mut whole = Card::new(id, self.both.clone(), &self.store.roster);
+    /// The summaries that the member `id` would show: first for the whole, and then for each part of these files.
+    pub fn summaries(&self, id: MemberId) -> Vec<HistorySummary> {
+        let parts = self.parts().map(|part| HistorySummary::new(id, part.clone(), &Roster::default()));
+        let mut whole = HistorySummary::new(id, self.both.clone(), &self.store.roster);
         whole.is_unused_restore = self.is_unused_restore;
         [whole].into_iter().chain(parts).collect()
     }
@@ -79,7 +79,7 @@ impl Contents {
     /// Whether an image must not replace these files. That of a mere bootstrap is apart from nothing, and ends at the
     /// same position as a restore. That of a running cluster may undo a restore.
     pub(super) fn refuses(&self, image: &Lineage) -> bool {
-        // As between cards. Unlike the other parts, these would show the origin if the member knew it.
+        // As between summaries. Unlike the other parts, these would show the origin if the member knew it.
         let known = self.saved.as_ref().unwrap_or(&self.store.marked);
         let is_stranger = known.applied > Index(0) && !known.has_origin() && image.is_native();
         image.is_blank()

@@ -30,7 +30,7 @@ use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Recovered};
 use disk::Disk;
 use raft::{Entry, HardState};
-use store::{Hindsight, Prefix, Roster, Settings, Survey};
+use store::{AcceptedMembers, Prefix, Roster, Settings, Survey};
 
 /// The steps of a repair.
 pub struct Plan {
@@ -47,7 +47,7 @@ pub struct Plan {
     /// What makes the replaced files redundant. Nothing does after a forced start.
     pub proof: Option<Proof>,
     /// What the files show about the results of the entries.
-    pub hindsight: Hindsight,
+    pub accepted_members: AcceptedMembers,
     /// The uncommitted entries that an image replaces, and may lack. The proof covers only committed ones.
     pub dropped: Vec<Entry>,
 }
@@ -139,9 +139,9 @@ impl Evidence {
     pub fn examine_replay(&mut self, options: &Options) -> Settings {
         let (mut settings, (roster, applied)) = (options.store.clone(), self.roster_before_replay());
         let witness = self.store.witness.as_ref().map(|(index, roster)| (*index, &**roster));
-        settings.hindsight.add_roster(&self.store.roster, witness.map_or(Index(0), |(index, _)| index));
+        settings.accepted_members.add_roster(&self.store.roster, witness.map_or(Index(0), |(index, _)| index));
         let entries = &self.log.entries[self.log.entries.partition_point(|entry| entry.index <= applied)..];
-        settings.hindsight.add_entries(&roster, entries.iter().cloned().map(store_entry));
+        settings.accepted_members.add_entries(&roster, entries.iter().cloned().map(store_entry));
         if self.store_damage().is_some() && self.start().is_some() && !self.uses_image() && !options.is_forced {
             let committed = &entries[..entries.partition_point(|entry| entry.index <= self.commit)];
             self.doubt = replay::doubt(&roster, committed, &settings, witness);
@@ -256,7 +256,17 @@ impl Evidence {
             let roster = prefix.as_ref().map(|prefix| prefix.roster.clone()).unwrap_or_default();
             force_new::remove_others(log, start.0, &roster, &settings)?;
         }
-        Ok(Ok(Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight: settings.hindsight, dropped }))
+        Ok(Ok(Plan {
+            kind,
+            cause,
+            log,
+            prefix,
+            commit,
+            lineage,
+            proof,
+            accepted_members: settings.accepted_members,
+            dropped,
+        }))
     }
 
     fn image_index_min(&self) -> Index {

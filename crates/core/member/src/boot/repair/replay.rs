@@ -31,7 +31,7 @@ pub fn doubt(
         let index = entry.index;
         if let Some(change) = command(entry) {
             let is_open =
-                change.depends_on_flag() && settings.hindsight.learners_max(&roster, index, change.id).is_none();
+                change.depends_on_flag() && settings.accepted_members.learners_max(&roster, index, change.id).is_none();
             // The default allows one learner, and etcd 3.5 has no other limit.
             let is_close = roster.check(&change, usize::MAX) != roster.check(&change, settings.learners_max.min(1));
             if is_open && is_close {

@@ -4,7 +4,7 @@ use super::*;
 use member::boot::Kept;
 use member::boot::progress::Progress;
 use member::boot::repair::Contents;
-use member::history::{Card, Lineage, saved};
+use member::history::{HistorySummary, Lineage, saved};
 use member::rejoin::{self, Objection};
 
 const TWIN: History = History { is_twin: true, ..PLAIN };
@@ -183,8 +183,8 @@ fn the_recorded_progress_shows_a_fork_after_both_logs_are_lost() {
         });
     }
     saved::update(&disk, &mut None, &lineage(PLAIN, 10)).unwrap();
-    let peers = [peer_card(fork)];
-    let objection = || rejoin::objection(&Contents::read(&disk).unwrap().cards(MemberId(7)), &peers);
+    let peers = [peer_summary(fork)];
+    let objection = || rejoin::objection(&Contents::read(&disk).unwrap().summaries(MemberId(7)), &peers);
     assert_eq!(objection(), None);
     Progress::of(&disk, IDENTITY, &PLAIN.store(APPLIED).view()).write(&disk).unwrap();
     assert!(matches!(objection(), Some(Objection::Apart { peer: MemberId(8), .. })));
@@ -206,8 +206,8 @@ fn an_empty_mount_point_loses_nothing_when_the_store_returns() {
 #[test]
 fn a_rejoin_spares_another_history_and_a_restore() {
     let objection = |disk: &SimDisk, peers: &[Lineage]| {
-        let peers: Vec<Card> = peers.iter().map(|it| peer_card(it.clone())).collect();
-        rejoin::objection(&Contents::read(disk).unwrap().cards(MemberId(7)), &peers)
+        let peers: Vec<HistorySummary> = peers.iter().map(|it| peer_summary(it.clone())).collect();
+        rejoin::objection(&Contents::read(disk).unwrap().summaries(MemberId(7)), &peers)
     };
     let (files, same, twin) = (PLAIN.files(), lineage(PLAIN, LAST), lineage(TWIN, LAST));
     for lost in [dirs::LOG, dirs::STORE] {
@@ -353,9 +353,9 @@ fn a_store_that_is_behind_its_saved_lineage_keeps_the_origin() {
     assert!(opened.applied < Index(LAST) && opened.id() == later.id() && opened.is_ancestor_of(&later), "{opened}");
 }
 
-/// The card of a peer that has a leader.
-fn peer_card(lineage: Lineage) -> Card {
-    let mut card = Card::new(MemberId(8), lineage, &Default::default());
-    card.has_leader = true;
-    card
+/// The summary of a peer that has a leader.
+fn peer_summary(lineage: Lineage) -> HistorySummary {
+    let mut summary = HistorySummary::new(MemberId(8), lineage, &Default::default());
+    summary.has_leader = true;
+    summary
 }

@@ -1,10 +1,10 @@
 //! What the files of a stopped member prove about its history.
 //!
-//! The answer is that of the members' [`Card`]s. etcd and older builds keep no marks, so if the cards do not decide, other
+//! The answer is that of the members' [`HistorySummary`]s. etcd and older builds keep no marks, so if the summaries do not decide, other
 //! facts that cannot hold within one history do.
 
-use super::card::Card;
 use super::committed;
+use super::summary::HistorySummary;
 use crate::ids::{Index, MemberId};
 use crate::log::Recovered;
 use store::roster::Member;
@@ -12,9 +12,9 @@ use store::{Lineage, Relation, Roster};
 
 /// The history in one data directory.
 #[derive(Clone, Debug)]
-pub struct Footprint {
-    card: Card,
-    /// The position of the store. The card may be ahead of it.
+pub struct StoredHistory {
+    summary: HistorySummary,
+    /// The position of the store. The summary may be ahead of it.
     applied: Index,
     revision: i64,
     roster: Option<Roster>,
@@ -22,9 +22,9 @@ pub struct Footprint {
     logged: Option<Lineage>,
 }
 
-impl Footprint {
+impl StoredHistory {
     /// `roster` must be that at the position of `store`. Damage can leave it and the write-ahead log unknown.
-    pub fn new(store: &Lineage, roster: Option<&Roster>, log: Option<&Recovered>) -> Footprint {
+    pub fn new(store: &Lineage, roster: Option<&Roster>, log: Option<&Recovered>) -> StoredHistory {
         let commit = |log: &Recovered| {
             // After a snapshot, the log may still have entries that were never committed.
             let is_applied = log.entries.iter().any(|entry| (entry.index, entry.term) == (store.applied, store.term));
@@ -34,8 +34,8 @@ impl Footprint {
         let continuing = log.filter(|log| log.base.0 <= store.applied);
         let lineage = continuing.map_or_else(|| store.clone(), |log| extend(store, log));
         let id = log.map_or(MemberId::NONE, |log| log.identity.member_id);
-        Footprint {
-            card: Card::new(id, lineage, roster.unwrap_or(&Roster::default())),
+        StoredHistory {
+            summary: HistorySummary::new(id, lineage, roster.unwrap_or(&Roster::default())),
             applied: store.applied,
             revision: store.revision,
             roster: roster.cloned(),
@@ -44,10 +44,10 @@ impl Footprint {
     }
 
     /// Compares two directories with the same cluster id. The result is the same in both directions.
-    pub fn relation(&self, other: &Footprint) -> Relation {
+    pub fn relation(&self, other: &StoredHistory) -> Relation {
         let logs = self.logged.as_ref().zip(other.logged.as_ref());
         let logs_differ = logs.is_some_and(|(one, two)| matches!(one.relation(two), Relation::Apart { .. }));
-        match self.card.relation(&other.card) {
+        match self.summary.relation(&other.summary) {
             Relation::Unknown if logs_differ || self.has_more_than(other) || other.has_more_than(self) => {
                 Relation::Apart { shared: None }
             }
@@ -56,7 +56,7 @@ impl Footprint {
     }
 
     /// Whether this store has something that `other` lacks, although that has applied at least as many entries.
-    fn has_more_than(&self, other: &Footprint) -> bool {
+    fn has_more_than(&self, other: &StoredHistory) -> bool {
         let has_unseen_member = self.roster.as_ref().zip(other.roster.as_ref()).is_some_and(|(own, others)| {
             let is_seen = |id| others.is_removed(id) || others.get(id).is_some_and(Member::has_run);
             own.members().any(|member| member.has_run() && !is_seen(member.id))
@@ -75,15 +75,15 @@ mod tests {
     const APART: Relation = Relation::Apart { shared: None };
 
     /// The directory of an older build with three initial members, of which these have run.
-    fn unmarked(applied: u64, term: u64, revision: i64, ran: &[u64]) -> Footprint {
+    fn unmarked(applied: u64, term: u64, revision: i64, ran: &[u64]) -> StoredHistory {
         let client_urls = |id| ran.contains(&id).then(|| "http://client".to_owned()).into_iter().collect();
         let members = (1..=3).map(|id| Member { id: MemberId(id), client_urls: client_urls(id), ..Member::default() });
         let roster = Roster::restore(members, [], None, None, Default::default());
-        Footprint::new(&Lineage::unmarked(Index(applied), Term(term), revision), Some(&roster), None)
+        StoredHistory::new(&Lineage::unmarked(Index(applied), Term(term), revision), Some(&roster), None)
     }
 
     /// A store at index 3, and a log of term 2 whose first request is entry 5.
-    fn logged(request: &'static str, base: (u64, u64), commit: u64) -> Footprint {
+    fn logged(request: &'static str, base: (u64, u64), commit: u64) -> StoredHistory {
         let entry =
             |index, data: &'static str| Entry { index, term: Term(2), kind: EntryKind::Normal, data: data.into() };
         let entries = [entry(Index(4), ""), entry(Index(5), request), entry(Index(6), "later")];
@@ -96,7 +96,7 @@ mod tests {
         };
         let store =
             if commit == 6 { Lineage::unmarked(Index(6), Term(2), 2) } else { Lineage::unmarked(Index(3), Term(1), 1) };
-        Footprint::new(&store, None, Some(&log))
+        StoredHistory::new(&store, None, Some(&log))
     }
 
     #[test]

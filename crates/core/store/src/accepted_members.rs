@@ -12,7 +12,7 @@ use crate::roster::{ChangeKind, Command, Roster};
 
 /// What is known about entries before they are applied. The default knows nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Hindsight {
+pub struct AcceptedMembers {
     /// Ids that the cluster has, or has had.
     accepted: BTreeSet<MemberId>,
     /// `accepted` has every id that was added up to this index.
@@ -21,7 +21,7 @@ pub struct Hindsight {
     joiner: Option<MemberId>,
 }
 
-impl Hindsight {
+impl AcceptedMembers {
     /// Learns from a later roster, which has all changes up to the index `until`.
     pub fn add_roster(&mut self, roster: &Roster, until: Index) {
         self.accepted.extend(roster.members().map(|member| member.id).chain(roster.removed()));
@@ -31,7 +31,7 @@ impl Hindsight {
     /// What a joining member learns from a peer that lists it. etcd does not tell the `removed` ids.
     pub fn of_peer(joiner: MemberId, members: impl Iterator<Item = MemberId>, removed: Option<Vec<MemberId>>) -> Self {
         let joiner = removed.is_some().then_some(joiner);
-        Hindsight { accepted: members.chain(removed.into_iter().flatten()).collect(), until: Index(0), joiner }
+        AcceptedMembers { accepted: members.chain(removed.into_iter().flatten()).collect(), until: Index(0), joiner }
     }
 
     /// Learns from the entries that follow `roster`, which need not be committed. They may promote, update or remove a

@@ -5,7 +5,7 @@ use std::fmt;
 use store::roster::Member;
 use store::{Lineage, Relation, Roster};
 
-/// The marks in the text of a card. The member that is ahead compares them with all of its own.
+/// The marks in the text of a summary. The member that is ahead compares them with all of its own.
 const SENT_MARKS: usize = 16;
 
 /// The history of one member.
@@ -13,16 +13,16 @@ const SENT_MARKS: usize = 16;
 /// Its text has six words: the id; `has_run`, `has_leader` and `is_confirmed` as 0 or 1; the awaited ids after a `-`
 /// each; and the lineage. Later versions may add words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Card {
+pub struct HistorySummary {
     /// The member.
     pub id: MemberId,
     /// The entries that it knows to be committed.
     pub lineage: Lineage,
-    /// Whether it knows a leader. [`Card::new`] does not set it.
+    /// Whether it knows a leader. [`HistorySummary::new`] does not set it.
     pub has_leader: bool,
-    /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`Card::new`] does not set it.
+    /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`HistorySummary::new`] does not set it.
     pub is_confirmed: bool,
-    /// Whether it was restored, and has no [first request](super::first_request) yet. [`Card::new`] does not set it, and
+    /// Whether it was restored, and has no [first request](super::first_request) yet. [`HistorySummary::new`] does not set it, and
     /// the text omits it: by the time that a peer reads the text, this member may have run.
     pub is_unused_restore: bool,
     /// Whether it has served in this history.
@@ -31,14 +31,14 @@ pub struct Card {
     pub(super) awaited: Vec<MemberId>,
 }
 
-impl Card {
-    /// The card of the member `id`, whose store has this roster.
-    pub fn new(id: MemberId, lineage: Lineage, roster: &Roster) -> Card {
+impl HistorySummary {
+    /// The summary of the member `id`, whose store has this roster.
+    pub fn new(id: MemberId, lineage: Lineage, roster: &Roster) -> HistorySummary {
         let has_run = roster.get(id).is_some_and(Member::has_run);
         // Only an initial member has a name before it has run.
         let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
         let awaited = awaited.filter(|_| has_run || lineage.is_restored()).map(|member| member.id).collect();
-        Card { id, lineage, has_run, awaited, ..Card::default() }
+        HistorySummary { id, lineage, has_run, awaited, ..HistorySummary::default() }
     }
 
     /// Compares the histories of two members with the same cluster id.
@@ -52,9 +52,9 @@ impl Card {
     /// index and term of the restore. Raft would append to it, and the member would serve without the backup.
     ///
     /// A member that was restored again is apart from those that have seen it run, even if their history began with the
-    /// same backup. They would undo the restore. Only its own card shows that.
-    pub fn relation(&self, other: &Card) -> Relation {
-        let surprises = |one: &Card, other: &Card| {
+    /// same backup. They would undo the restore. Only its own summary shows that.
+    pub fn relation(&self, other: &HistorySummary) -> Relation {
+        let surprises = |one: &HistorySummary, other: &HistorySummary| {
             let is_current = one.has_run || one.lineage.is_fresh_restore();
             let is_awaited = is_current && one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
             let is_native = one.has_run && one.lineage.is_native();
@@ -89,15 +89,15 @@ impl Card {
     }
 
     /// Whether this member confirms the history of `other`, which has begun late or has missed an operator's choice.
-    pub fn confirms(&self, other: &Card) -> bool {
+    pub fn confirms(&self, other: &HistorySummary) -> bool {
         self.is_confirmed && self.has_run && self.relation(other) == Relation::Same
     }
 
-    /// Reads the text of a card. Returns `None` if it is malformed.
-    pub fn parse(text: &str) -> Option<Card> {
+    /// Reads the text of a summary. Returns `None` if it is malformed.
+    pub fn parse(text: &str) -> Option<HistorySummary> {
         let mut words = text.split(' ');
         let id = |hex| u64::from_str_radix(hex, 16).ok().map(MemberId);
-        Some(Card {
+        Some(HistorySummary {
             id: id(words.next()?)?,
             has_run: words.next()? == "1",
             has_leader: words.next()? == "1",
@@ -109,7 +109,7 @@ impl Card {
     }
 }
 
-impl fmt::Display for Card {
+impl fmt::Display for HistorySummary {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let awaited: Vec<String> = self.awaited.iter().map(|id| format!("{id:x}")).collect();
         let [run, leader, confirmed] = [self.has_run, self.has_leader, self.is_confirmed].map(u8::from);
@@ -121,16 +121,16 @@ impl fmt::Display for Card {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Testimony;
+    use crate::history::WitnessReports;
     use crate::ids::Term;
     use store::{Entry, EntryKind};
 
-    fn leaderless(id: u64, lineage: Lineage, roster: &Roster) -> Card {
-        Card::new(MemberId(id), lineage, roster)
+    fn leaderless(id: u64, lineage: Lineage, roster: &Roster) -> HistorySummary {
+        HistorySummary::new(MemberId(id), lineage, roster)
     }
 
-    fn with_leader(id: u64, lineage: Lineage, roster: &Roster) -> Card {
-        Card { has_leader: true, ..leaderless(id, lineage, roster) }
+    fn with_leader(id: u64, lineage: Lineage, roster: &Roster) -> HistorySummary {
+        HistorySummary { has_leader: true, ..leaderless(id, lineage, roster) }
     }
 
     /// Three initial members, of which these have run, and member 4, which was added and has not.
@@ -150,7 +150,7 @@ mod tests {
         lineage
     }
 
-    fn upgraded(id: u64) -> Card {
+    fn upgraded(id: u64) -> HistorySummary {
         leaderless(id, Lineage::unmarked(Index(98), Term(2), 90), &roster(&[1, 2, 3, 4]))
     }
 
@@ -167,9 +167,12 @@ mod tests {
     fn an_upgraded_member_is_apart_from_a_history_in_which_no_older_build_has_run() {
         let new = with_leader(1, new_history(), &roster(&[1, 2, 3]));
         let recalled = Lineage::unmarked(Index(98), Term(3), 90).continuing(Some(&new.lineage));
-        assert_eq!(new.relation(&Card { lineage: recalled, ..upgraded(3) }), Relation::Unknown);
-        for old in [upgraded(3), upgraded(4), Card { lineage: Lineage::unmarked(Index(4), Term(2), 2), ..upgraded(3) }]
-        {
+        assert_eq!(new.relation(&HistorySummary { lineage: recalled, ..upgraded(3) }), Relation::Unknown);
+        for old in [
+            upgraded(3),
+            upgraded(4),
+            HistorySummary { lineage: Lineage::unmarked(Index(4), Term(2), 2), ..upgraded(3) },
+        ] {
             assert_eq!([new.relation(&old), old.relation(&new)], [Relation::Apart { shared: None }; 2]);
         }
     }
@@ -195,19 +198,21 @@ mod tests {
         let bootstrapped = leaderless(3, Lineage::unmarked(Index(3), Term(1), 1), &roster(&[]));
         assert_eq!(bootstrapped.relation(&restored), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&bootstrapped), Relation::Apart { shared: None });
-        assert_eq!(Card::default().relation(&restored), Relation::Same);
+        assert_eq!(HistorySummary::default().relation(&restored), Relation::Same);
     }
 
     #[test]
     fn a_restore_is_apart_from_its_own_continuation_only_if_it_has_run_there() {
-        let restored =
-            Card { is_unused_restore: true, ..leaderless(3, Lineage::unmarked(Index(3), Term(1), 1), &roster(&[])) };
+        let restored = HistorySummary {
+            is_unused_restore: true,
+            ..leaderless(3, Lineage::unmarked(Index(3), Term(1), 1), &roster(&[]))
+        };
         let running = |ran| with_leader(1, new_history(), &roster(ran));
         assert_eq!(restored.relation(&running(&[1, 2, 3])), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&running(&[1, 2])), Relation::Same);
         assert_eq!(restored.relation(&running(&[])), Relation::Same);
         let unpublished = |ran| with_leader(1, Lineage::unmarked(Index(3), Term(1), 50), &roster(ran));
-        let restored = Card { lineage: Lineage::unmarked(Index(3), Term(1), 50), ..restored };
+        let restored = HistorySummary { lineage: Lineage::unmarked(Index(3), Term(1), 50), ..restored };
         assert_eq!(restored.relation(&unpublished(&[2, 3])), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&unpublished(&[2])), Relation::Unknown);
     }
@@ -215,8 +220,8 @@ mod tests {
     #[test]
     fn an_initial_member_is_overdue_once_a_majority_has_served() {
         let overdue = |ran: &[u64], lineage: Lineage| {
-            let card = with_leader(1, lineage, &roster(ran));
-            (1..=4).filter(|&id| card.is_overdue(MemberId(id), 3)).collect::<Vec<_>>()
+            let summary = with_leader(1, lineage, &roster(ran));
+            (1..=4).filter(|&id| summary.is_overdue(MemberId(id), 3)).collect::<Vec<_>>()
         };
         assert_eq!(overdue(&[1, 2], new_history()), [3]);
         assert_eq!(overdue(&[1], new_history()), [0; 0]);
@@ -229,9 +234,9 @@ mod tests {
         let lagging = leaderless(1, new_history(), &roster(&[1, 2]));
         let listed: Vec<Member> = roster(&[1, 2, 3]).members().cloned().collect();
         let amended = |lineage: Lineage| {
-            let mut testimony = Testimony::default();
-            testimony.record(&lagging, &listed, Some(&with_leader(2, lineage, &roster(&[1, 2, 3]))));
-            testimony.amend(lagging.clone()).relation(&upgraded(3))
+            let mut witness_reports = WitnessReports::default();
+            witness_reports.record(&lagging, &listed, Some(&with_leader(2, lineage, &roster(&[1, 2, 3]))));
+            witness_reports.amend(lagging.clone()).relation(&upgraded(3))
         };
         let (mut mixed, mut other) = (new_history(), Lineage::unmarked(Index(3), Term(1), 1));
         mixed.end_native();
@@ -244,9 +249,9 @@ mod tests {
 
     #[test]
     fn the_text_is_parsed_again() {
-        for card in [with_leader(1, new_history(), &roster(&[1])), upgraded(3)] {
-            assert_eq!(Card::parse(&format!("{card} later")), Some(card));
+        for summary in [with_leader(1, new_history(), &roster(&[1])), upgraded(3)] {
+            assert_eq!(HistorySummary::parse(&format!("{summary} later")), Some(summary));
         }
-        assert_eq!(Card::parse("1 0 0 0 -x 0.0.1,1.0"), None);
+        assert_eq!(HistorySummary::parse("1 0 0 0 -x 0.0.1,1.0"), None);
     }
 }
