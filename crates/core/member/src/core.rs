@@ -326,6 +326,7 @@ impl Core {
         if let Input::Down(id) | Input::Up { from: id, process: Process::Other } = input {
             self.second_leader.forget(id);
         }
+
         match input {
             Input::Tick => self.tick(),
             Input::Subtick => self.raft.subtick(),
@@ -377,12 +378,14 @@ impl Core {
         if self.second_leader.drops(&message, &self.raft, self.ticks * self.config.tick_ms) {
             return;
         }
+
         if message.kind == MessageKind::Prop && self.raft.role() == Role::Leader {
             if !self.forwarded.has_capacity(&message, &self.config.bounds) {
                 self.propose_forwarded();
             }
             return self.forwarded.put(message, self.ticks, &self.config.bounds);
         }
+
         self.accept(message);
     }
 
@@ -394,22 +397,26 @@ impl Core {
             // out.
             return;
         }
+
         let changes = message.entries.iter().any(|entry| entry.kind.is_change());
         if message.kind == MessageKind::Prop && changes && self.raft.role() == Role::Leader {
             return self.put_change(Change::Forwarded(Box::new(message)));
         }
+
         self.step_raft(message);
     }
 
     /// Passes a message to raft.
     fn step_raft(&mut self, message: Message) {
-        let (from, kind, term) = (message.from, message.kind, message.term);
+        let Message { from, kind, term, .. } = message;
         let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.meta.index);
+
         let stepped = self.raft.step(message);
         self.unwanted_snapshots.extend(snapshot.filter(|&index| index != self.raft.restoring()));
         if kind == MessageKind::Heartbeat {
             self.rollback.heartbeat(&self.raft, (from, term), stepped, self.config.raft.election_ticks);
         }
+
         let Err(why) = stepped else { return };
         // These rejections are normal when the membership or the leader changes.
         let is_expected = matches!(why, Refused::Proposal(_) | Refused::UnknownPeer);
@@ -423,33 +430,40 @@ impl Core {
     pub fn take(&mut self, outputs: &mut Outputs) {
         // This comes first, so that a round started for a new leader is not mistaken for one of the previous leader.
         self.update_leader();
+
         self.pacer.finish(self.now, self.finished());
         if self.deadline().is_none() {
             self.propose_waiting(outputs);
         }
         self.pacer.begin(self.now, self.raft.commit(), self.raft.last_index());
         self.reads.start(&mut self.raft, self.ticks);
+
         self.raft.take(&mut self.output);
         let raft::Output { messages, appends, committed, restore, reads, fetches, .. } = &mut self.output;
         outputs.fetches.append(fetches);
         self.health.send(messages);
         self.health.appending(appends);
         outputs.messages.append(messages);
+
         defer_commits(&mut self.deferred, appends, &mut outputs.appends);
         if std::mem::take(&mut self.ticked) {
+            // On an idle member, no later write would carry the deferred commit index.
             outputs.appends.extend(self.deferred.take());
             self.compaction.tick();
         }
+
         let before = outputs.reads.len();
         for ready in reads.drain(..) {
             self.reads.confirmed(&ready.context, ready.index, &mut outputs.reads);
         }
+
         // A leader that lags must not revoke a lease that has been revoked and granted again.
         if self.raft.role() == Role::Leader && (outputs.reads.len() > before || self.health.is_lagging()) {
             self.leases.examine(&self.raft, self.applied);
         }
         self.leases.set_pace(self.health.pace);
         outputs.notices.append(&mut self.leases.notices);
+
         if let Some(snapshot) = restore.take() {
             let meta = snapshot.meta;
             assert!(
@@ -464,13 +478,18 @@ impl Core {
             self.compaction = Compaction::after(meta.index);
             outputs.applies.push(Apply::Restore(meta));
         }
+
         let entries: Vec<raft::Entry> = std::mem::take(committed);
         self.dispatch_entries(entries, outputs);
+
         self.reads.release(self.applied, &mut outputs.reads);
         outputs.failed_reads.append(&mut self.reads.failed);
+
+        // An entry may leave the write-ahead log only when it is durable in Store.
         let positions = (self.synced.min(self.applied), self.applied);
         let release = self.compaction.compact(&mut self.raft, &self.config, positions, self.data_bytes);
         outputs.release = release.or(outputs.release);
+
         outputs.rejected.append(&mut self.proposals.rejected);
         outputs.superseded.append(&mut self.superseded);
         outputs.invalid_messages.append(&mut self.invalid_messages);
@@ -525,7 +544,8 @@ impl Core {
 
     /// While proposals gather behind a round, the time at which the driver must step [`Input::Time`].
     pub fn deadline(&self) -> Option<Duration> {
-        let (bounds, bytes) = (self.config.bounds, self.proposals.waiting_bytes() + self.forwarded.bytes());
+        let bounds = self.config.bounds;
+        let bytes = self.proposals.waiting_bytes() + self.forwarded.bytes();
         let may_grow = self.proposals.waiting() < GATHERED_MAX.min(bounds.held)
             && (1..GATHERED_BYTES_MAX.min(bounds.held_bytes)).contains(&bytes);
         self.pacer.holds_until(self.now).filter(|_| may_grow && self.may_propose())
@@ -622,11 +642,15 @@ impl Core {
             applied.index,
             self.dispatched
         );
-        (self.applied, self.data_bytes) = (applied.index, applied.data_bytes);
+
+        self.applied = applied.index;
+        self.data_bytes = applied.data_bytes;
         self.raft.set_retain_ticks(self.config.retain_ticks(self.data_bytes));
+
         while let Some((_, size)) = self.backlog.pop_front_if(|(index, _)| *index <= applied.index) {
             self.backlog_bytes -= size;
         }
+
         for change in applied.changes {
             self.conf_state = self.raft.apply_change(change);
         }
@@ -662,6 +686,7 @@ impl Core {
     fn propose_waiting(&mut self, outputs: &mut Outputs) {
         self.propose_forwarded();
         self.propose_changes();
+
         if self.proposals.is_empty() {
             return;
         }
@@ -669,11 +694,13 @@ impl Core {
             self.proposals.reject_all(Rejection::TooMany);
             return;
         }
+
         // Keep the proposals for the next leader.
         if !self.may_propose() {
             self.proposals.hold(self.config.bounds.held, self.config.bounds.held_bytes);
             return;
         }
+
         let leads = (self.raft.role() == Role::Leader).then_some(self.raft.term());
         // Split the proposals into messages within the peers' size limit.
         while self.proposals.take_batch(leads, self.config.raft.message_bytes_max, &mut self.batch) {
@@ -683,6 +710,7 @@ impl Core {
                 self.proposals.reject_all(Rejection::TooMany);
                 return;
             }
+
             let mut ids = self.proposals.proposed();
             self.record_sent(ids.drain(..));
             self.proposals.reuse(ids);
@@ -698,6 +726,7 @@ impl Core {
         if self.raft.role() != Role::Leader {
             self.reads.follow();
         }
+
         let leader = self.raft.leader_id();
         if leader != self.leader {
             if leader != MemberId::NONE {
@@ -707,11 +736,13 @@ impl Core {
             }
             self.leader = leader;
         }
+
         if leader != MemberId::NONE && self.led_since.0 != self.raft.term() {
             self.led_since = (self.raft.term(), self.ticks);
             self.health.begin_term(self.raft.term());
             self.pacer.reset(self.raft.last_index());
         }
+
         self.is_replacing = self.raft.is_replacing_leader();
         self.leases.track_leader(&self.raft, self.conf_state.voters.len(), self.ticks, &self.config);
     }
@@ -725,10 +756,12 @@ impl Core {
         self.raft.leader_id() != MemberId::NONE && !self.raft.is_transferring() && !awaits_binding
     }
 
+    /// Passes committed entries to Store, in batches of bounded size.
     fn dispatch_entries(&mut self, entries: Vec<raft::Entry>, outputs: &mut Outputs) {
-        if entries.is_empty() {
-            return;
-        }
+        let Some(last) = entries.last().map(|entry| entry.index) else { return };
+        assert!(last <= self.raft.commit(), "Store receives only committed entries");
+        assert!(last <= self.raft.durable_index(), "Store receives only entries that are durable on this member");
+
         let bounds = self.config.bounds;
         let mut batch = Vec::with_capacity(entries.len().min(bounds.apply_batch));
         let mut bytes = 0;
@@ -736,11 +769,13 @@ impl Core {
             assert_eq!(entry.index, self.dispatched + 1, "entries are passed to Store once and in order");
             self.dispatched = entry.index;
             self.sent.dispatched(entry.index, entry.term);
+
             let size = entry.data.len() as u64;
             self.compaction.push(size);
             self.health.committed(size);
             self.backlog.push_back((entry.index, size));
             self.backlog_bytes += size;
+
             bytes += entry.data.len();
             batch.push(entry::store_entry(entry));
             if batch.len() == bounds.apply_batch || bytes >= bounds.apply_batch_bytes {
@@ -748,6 +783,7 @@ impl Core {
                 bytes = 0;
             }
         }
+
         if !batch.is_empty() {
             outputs.applies.push(Apply::Entries(batch));
         }

@@ -394,8 +394,12 @@ impl Hub {
             // Hub's View already contains these changes. Watchers read them from its history.
             return Ok(());
         }
-        let (follows, has_compacted) = (!self.lags(), view.compacted() > self.view.compacted());
+
+        let follows = !self.lags();
+        let has_compacted = view.compacted() > self.view.compacted();
         self.set_view(view);
+
+        // If earlier revisions are unsent, these changes would overtake them. Watchers then read both from history.
         if follows {
             for change in changes {
                 self.notify_synced(change)?;
@@ -429,10 +433,12 @@ impl Hub {
                 }
             }
         }
+
         self.view = view;
         for (stream, watch_id) in denied {
             self.remove_watcher((stream, watch_id));
-            let (revision, cancel_reason) = (self.view.revision(), permission::reason(Refusal::PermissionDenied));
+            let revision = self.view.revision();
+            let cancel_reason = permission::reason(Refusal::PermissionDenied);
             self.send(stream, Response { watch_id, revision, canceled: true, cancel_reason, ..Response::default() });
         }
     }
@@ -525,9 +531,11 @@ impl Hub {
 
     fn send(&mut self, to: StreamId, response: Response) {
         let Some(stream) = self.streams.get_mut(&to) else { return };
+
         let bytes = response.size_bytes();
         stream.in_flight_bytes += bytes;
         self.in_flight_bytes += bytes;
+
         if stream.is_batched {
             let bytes_max = self.settings.fragment_bytes.min(limits::WATCH_BATCH_BYTES_MAX);
             let ends_revision = !response.events.is_empty() && !response.fragment;
@@ -535,12 +543,14 @@ impl Hub {
                 _ if !ends_revision => _ = self.open_batches.remove(&to),
                 Some((at, size)) if self.out[*at].1.watch_id == response.watch_id && *size + bytes < bytes_max => {
                     let batch = &mut self.out[*at].1;
-                    (batch.revision, *size) = (response.revision, *size + bytes);
+                    batch.revision = response.revision;
+                    *size += bytes;
                     return batch.events.extend(response.events);
                 }
                 _ => _ = self.open_batches.insert(to, (self.out.len(), bytes)),
             }
         }
+
         stream.in_flight += 1;
         if let Some(long) = &response.long {
             stream.until_last_long = stream.in_flight;

@@ -187,6 +187,7 @@ impl Log {
     /// As [`Log::append`].
     pub fn append_with(&mut self, batch: &[Append], syncs: impl FnOnce()) -> Result<Option<AppendMark>, Fault> {
         let Some(last) = batch.last() else { return Ok(None) };
+
         if let Err(fault) = batch.iter().try_for_each(|append| dropped::keep(&*self.disk, &append.dropped)) {
             return self.fail_append(fault);
         }
@@ -194,26 +195,33 @@ impl Log {
             // The segment grew because there was no space for the next one. Offsets are limited to 4 GiB.
             self.cut()?;
         }
-        let before = (self.terms.clone(), self.hard_state, self.open_segment().last_index);
+
+        // A batch is retried after a full disk, so a failed write must undo the changes of `gather`.
+        let terms_before = self.terms.clone();
+        let hard_state_before = self.hard_state;
+        let last_index_before = self.open_segment().last_index;
         let mut frames = Vec::new();
         for append in batch {
             self.gather(append, &mut frames);
         }
+
         let length = self.writer.len();
         if !frames.is_empty()
             && let Err(source) = frame::write(&mut self.writer, &frames)
         {
-            let last_index;
-            (self.terms, self.hard_state, last_index) = before;
-            self.open_segment().last_index = last_index;
+            self.terms = terms_before;
+            self.hard_state = hard_state_before;
+            self.open_segment().last_index = last_index_before;
             return self.fail_append(self.fault(source));
         }
         self.stats.written_bytes += self.writer.len() - length;
+
         if batch.iter().any(|append| append.must_sync) {
             syncs();
             self.writer.sync().map_err(|source| self.fault(source))?;
             self.stats.syncs += 1;
         }
+
         if self.writer.len() >= self.segment_bytes {
             match self.cut() {
                 // The open segment keeps growing until there is space for the next one.
@@ -221,6 +229,7 @@ impl Log {
                 done => done?,
             }
         }
+
         Ok(Some(last.mark))
     }
 
@@ -320,11 +329,13 @@ impl Log {
 
     fn gather<'a>(&mut self, append: &'a Append, frames: &mut Vec<Frame<'a>>) {
         let open = self.segments.last_mut().expect("there is always an open segment");
+
         if let Some(snapshot) = &append.snapshot {
             self.terms = Terms::from(snapshot.index, snapshot.term);
             open.last_index = open.last_index.max(snapshot.index);
             frames.push(Frame::Position { index: snapshot.index, term: snapshot.term });
         }
+
         if let (Some(first), Some(last)) = (append.entries.first(), append.entries.last()) {
             if first.index <= self.terms.last() {
                 // A new leader overwrites uncommitted entries. Record the position, so that recovery knows the
@@ -333,12 +344,14 @@ impl Log {
                 let (index, term) = self.terms.end();
                 frames.push(Frame::Position { index, term });
             }
+
             for entry in &append.entries {
                 self.terms.push(entry.index, entry.term);
                 frames.push(Frame::Entry(entry));
             }
             open.last_index = open.last_index.max(last.index);
         }
+
         if let Some(state) = append.hard_state {
             self.hard_state = state;
             frames.push(Frame::HardState(state));

@@ -146,11 +146,14 @@ impl StoreDriver {
         if let Some(effect) = self.effects.pop_front() {
             return Ok(Some(effect));
         }
+
         if !self.syncs_after(0, 0) {
             return Ok(None);
         }
+
         let sync = self.store.begin_sync()?;
-        (self.sync_requested, self.bytes) = (sync.1, 0);
+        self.sync_requested = sync.1;
+        self.bytes = 0;
         Ok(Some(Effect::Sync(sync)))
     }
 
@@ -181,28 +184,30 @@ impl StoreDriver {
             // A sync keeps the result, which a start with another `--max-learners` might not reproduce.
             self.bytes = self.bytes.max(self.rule.bytes);
         }
+
         let lagged = self.is_replaying();
         let own = self.own_ids;
-        let interest = |id| match id >> 48 == own {
-            false => store::Interest::None,
-            true if is_awaited(id) => store::Interest::Response,
-            true => store::Interest::Outcome,
-        };
-        let applied = self.store.apply_for(entries, &interest)?;
+        let applied = self.store.apply_for(entries, &|id| interest_in(id, own, &is_awaited))?;
         observe(&applied, &self.store);
+
         let caught_up = lagged && applied.index >= self.committed_at_start;
         let notifies = !applied.roster.is_empty() || applied.alarms_changed || applied.has_first_v2_key || caught_up;
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
+
         if !applied.auth.is_empty() {
             self.effects.push_back(Effect::Auth(applied.auth));
         }
+
         // Publish even without events: a compaction has none, but cancels watches of compacted revisions.
         let view = self.store.view();
         let data_bytes = view.size_in_use_bytes();
         self.effects.push_back(Effect::Publish(view, applied.events));
+
         if !applied.leases.is_empty() {
             self.effects.push_back(Effect::Leases(applied.leases));
         }
+
+        // If Core learned the position before the responses are sent, it could propose an applied request again.
         self.effects.push_back(Effect::Answer(applied.outcomes));
         self.effects.push_back(Effect::Applied(Applied { index: applied.index, changes, data_bytes }));
         if notifies {
@@ -258,6 +263,17 @@ impl StoreDriver {
             self.reported = durable;
             self.effects.push_back(Effect::Durable(durable));
         }
+    }
+}
+
+/// What this member needs to know about a request. Only the member that has received a request answers it.
+fn interest_in(id: RequestId, own_ids: u64, is_awaited: impl Fn(RequestId) -> bool) -> store::Interest {
+    if id >> 48 != own_ids {
+        store::Interest::None
+    } else if is_awaited(id) {
+        store::Interest::Response
+    } else {
+        store::Interest::Outcome
     }
 }
 

@@ -18,6 +18,7 @@ impl Raft {
             State::Leader(_) => unreachable!("another leader in this leader's own term is refused by `step`"),
         }
         self.fast_election = None;
+
         match message.kind {
             MessageKind::App => self.handle_append(message),
             MessageKind::Heartbeat => {
@@ -41,10 +42,12 @@ impl Raft {
 
     fn handle_append(&mut self, message: Message) {
         let mut response = Message::new(MessageKind::AppResp, message.from);
+
         if message.index < self.commit {
             response.index = self.commit;
             return self.send(response);
         }
+
         if !self.tail.matches(message.index, message.log_term) {
             // The logs cannot match at an index whose local term is above the leader's `log_term`.
             let (hint, term) = self.tail.conflict_hint(message.index.min(self.tail.last_index()), message.log_term);
@@ -54,6 +57,9 @@ impl Raft {
             response.log_term = term;
             return self.send(response);
         }
+
+        // Entries that this log already has are skipped. Otherwise a delayed append would truncate later entries that
+        // are already acknowledged.
         let last_new = message.index + message.entries.len() as u64;
         let known = message.entries.iter().take_while(|entry| self.tail.matches(entry.index, entry.term)).count();
         if known < message.entries.len() {
@@ -63,6 +69,7 @@ impl Raft {
                 "the leader replaces entry {from}, but everything up to {} is committed here",
                 self.commit
             );
+
             if from <= self.tail.last_index() {
                 self.note_dropped(from);
                 self.tail.truncate(from);
@@ -70,6 +77,8 @@ impl Raft {
             }
             self.tail.extend(message.entries.into_iter().skip(known));
         }
+
+        // Beyond `last_new`, this log may have entries of a deposed leader, which must not be committed.
         self.commit_to(message.commit.min(last_new));
         response.index = last_new;
         self.send(response);

@@ -30,6 +30,7 @@ impl Raft {
         if leader.transferee != MemberId::NONE {
             return Err(DropReason::Transferring);
         }
+
         let pending_change = self.filter_changes(leader.pending_change, &mut entries);
         let bytes: usize = entries.iter().map(|entry| entry.data.len()).sum();
         let waiting = leader.uncommitted_bytes;
@@ -38,12 +39,14 @@ impl Raft {
         if waiting > 0 && bytes > 0 && waiting.saturating_add(bytes) > self.config.uncommitted_bytes_max {
             return Err(DropReason::TooMuchUncommitted);
         }
+
         let first = self.tail.last_index() + 1;
         for (entry, index) in entries.iter_mut().zip(first.onward()) {
             entry.term = self.term;
             entry.index = index;
         }
         self.tail.extend(entries);
+
         if let State::Leader(leader) = &mut self.state {
             leader.pending_change = pending_change;
             leader.uncommitted_bytes = waiting.saturating_add(bytes);
@@ -71,11 +74,13 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
+
         let broadcast = std::mem::take(&mut leader.broadcast);
         let heartbeat = std::mem::take(&mut leader.heartbeat);
         if !broadcast && !heartbeat {
             return;
         }
+
         leader.has_deferred_commits &= !broadcast;
         let peers: Vec<MemberId> = leader.progress.keys().copied().filter(|id| *id != self.config.id).collect();
         for to in peers {
@@ -86,6 +91,7 @@ impl Raft {
                 self.send_heartbeat(to);
             }
         }
+
         if let State::Leader(leader) = &mut self.state {
             leader.flush_commits &= !broadcast;
         }
@@ -109,6 +115,7 @@ impl Raft {
     /// Sends pending entries within the limits, or an empty append if only the commit index is new.
     fn stream_to(&mut self, to: MemberId) {
         while self.send_append(to, IfEmpty::Skip) {}
+
         let commit = self.commit;
         let lazy = self.config.lazy_commits && self.tail.durable() >= commit;
         let State::Leader(leader) = &mut self.state else {
@@ -117,6 +124,7 @@ impl Raft {
         let Some(peer) = leader.progress.get(&to).filter(|peer| peer.can_bump_commit(commit)) else {
             return;
         };
+
         if lazy && !leader.flush_commits && !peer.waits_for_commit() {
             leader.has_deferred_commits = true;
         } else {
@@ -135,6 +143,7 @@ impl Raft {
         if peer.is_paused() {
             return false;
         }
+
         let before = peer.next - 1;
         let compacted = self.tail.first() - 1;
         let log_term = if before < compacted { leader.retained.term(before) } else { self.tail.term(before) };
@@ -142,12 +151,14 @@ impl Raft {
             self.send_snapshot(to);
             return false;
         };
+
         let bytes_max = peer.message_bytes(self.config.message_bytes_max);
         let mut entries = match peer.takes_entries() {
             true if before < compacted => leader.retained.batch((to, peer), compacted, bytes_max, &mut self.fetches),
             true => self.tail.batch(peer.next, bytes_max),
             false => Vec::new(),
         };
+
         // A probe waits for its entries. If an empty one were acknowledged first, the next append would overlap them, and
         // the peer would ignore it.
         let awaits_fetch = peer.stream == Stream::Probe && peer.is_fetching;
@@ -158,9 +169,11 @@ impl Raft {
             entries.clear();
             peer.pause();
         }
+
         let bytes = entries.iter().map(|entry| entry.data.len()).sum();
         let has_entries = !entries.is_empty();
         peer.sent(entries.len(), bytes, self.commit);
+
         let mut message = Message::new(MessageKind::App, to);
         message.index = before;
         message.log_term = log_term;
@@ -210,19 +223,22 @@ impl Raft {
     pub(crate) fn handle_append_response(&mut self, message: &Message) {
         let from = message.from;
         let last = self.tail.last_index();
-        let (first, retained_after) = (self.tail.first(), self.retained_after());
+        let first = self.tail.first();
+        let retained_after = self.retained_after();
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         let Some(peer) = leader.progress.get_mut(&from) else {
             return;
         };
+
         if message.reject && message.index <= peer.matched {
             // The rejection is stale, or the peer has lost entries. It then cannot help a quorum, and would reject
             // every further probe at once.
             return;
         }
         peer.responded();
+
         if message.reject {
             // `log_term` is the follower's term at the hint. Local entries with a higher term cannot match.
             let mut hint = message.reject_hint;
@@ -230,6 +246,7 @@ impl Raft {
                 (hint, _) = self.tail.conflict_hint(hint, message.log_term);
                 hint = leader.retained.conflict_hint(hint, message.log_term);
             }
+
             if peer.step_back(message.index, hint) {
                 if peer.stream == Stream::Replicate {
                     peer.become_probe();
@@ -238,11 +255,13 @@ impl Raft {
             }
             return;
         }
+
         assert!(message.index <= last, "an acknowledgement beyond the log is refused by `step`");
         let recovers = peer.matched == message.index && peer.stream == Stream::Probe;
         if !peer.acknowledge(message.index) && !recovers {
             return;
         }
+
         if peer.matched == last || (peer.stream == Stream::Replicate && peer.matched >= first) {
             peer.is_recovering = false;
         }
@@ -256,11 +275,13 @@ impl Raft {
             Stream::Snapshot { .. } => {}
             Stream::Replicate => peer.free_in_flight(message.index),
         }
+
         let caught_up = peer.matched == last;
         let transferee = leader.transferee;
         // The next output sends further entries to this peer, and a higher commit index to all.
         leader.broadcast = true;
         self.advance_commit();
+
         if transferee == from && caught_up {
             self.send(Message::new(MessageKind::TimeoutNow, from));
         }
@@ -307,6 +328,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
+
         let held = |id| leader.progress.get(&id).map_or(Index(0), |peer| peer.matched);
         let Some(index) = self.voters.quorum_index(held) else {
             return false;
@@ -316,6 +338,7 @@ impl Raft {
         if index <= self.commit || !self.tail.matches(index, self.term) {
             return false;
         }
+
         leader.broadcast = true;
         // These reads have waited for the first commit of this term, see `lead_read`.
         let held_reads = leader.reads.take_held();

@@ -88,7 +88,9 @@ impl Store {
         while !left.is_empty() {
             left = apply_batch(self, left, wanted, &mut applied)?;
         }
-        (applied.index, applied.term) = (self.state.applied, self.state.term);
+
+        applied.index = self.state.applied;
+        applied.term = self.state.term;
         Ok(applied)
     }
 }
@@ -102,11 +104,13 @@ fn apply_batch<'a>(
 ) -> Result<&'a [Entry], Fault> {
     let Store { settings, writer, state, stats, .. } = store;
     writer.rotate(state)?;
+
     let size_bytes = writer.size_in_use_bytes();
     let mut batch = writer.begin(entries.iter().map(|entry| entry.data.len()).sum());
     if std::mem::take(&mut state.chain.unwritten) {
         batch.item(ItemKind::Chain, |out| put_chain(out, &state.chain));
     }
+
     let keys = state.chain.keys;
     let mut applier = Applier {
         settings,
@@ -119,39 +123,51 @@ fn apply_batch<'a>(
         compactions: Vec::new(),
         unread: Vec::new(),
     };
+
     while let Some((entry, rest)) = entries.split_first() {
         assert_eq!(entry.index, applier.state.applied + 1, "entries are applied in index order without gaps");
         assert!(entry.term >= applier.state.term, "terms never decrease");
+
         if applier.state.lineage.push(entry) {
             applier.store_roster();
         }
         applier.entry(entry, wanted)?;
+
         applier.state.lineage.revision = applier.state.revision;
         applier.state.applied = entry.index;
         applier.state.term = entry.term;
+
         applier.state.chain.keys = keys.wrapping_add(applier.batch.sum());
         let link = applier.state.sample_link();
         if applier.settings.reports_links {
             applier.applied.links.push((entry.index, link));
         }
+
         entries = rest;
         // A small entry can change many keys, so the limit is on the size of the batch.
         if applier.batch.is_full() {
             break;
         }
     }
+
     let compactions = applier.compactions;
     let bodies = writer.write(&mut batch, state)?;
     stats.frames += bodies.len() as u64;
     stats.frame_bytes += bodies.size_bytes();
     stats.changes += batch.changes() as u64;
     applied.events.append(&mut batch.events(&bodies));
+
     if !compactions.is_empty() {
         let context = OwnedReadContext::new(state, writer.log());
         writer.background.hashes.schedule(&context, state.applied, &compactions);
         writer.background.compacted_by = state.applied;
     }
     Ok(entries)
+}
+
+/// What the caller needs to know about a request. Nobody waits for an entry whose id is zero.
+fn interest_in(id: RequestId, wanted: &dyn Fn(RequestId) -> Interest) -> Interest {
+    if id == 0 { Interest::None } else { wanted(id) }
 }
 
 /// An entry is malformed, or carries something that this version cannot apply.
@@ -197,15 +213,16 @@ type Outcome = Result<Result<Reply, Refusal>, Fault>;
 
 impl Applier<'_> {
     fn entry(&mut self, entry: &Entry, wanted: &dyn Fn(RequestId) -> Interest) -> Result<(), Fault> {
-        let interest_in = |id| if id == 0 { Interest::None } else { wanted(id) };
         let unknown = |what: String| Fault::Unknown { index: entry.index.0, what };
         let malformed = |error: roster::Malformed| unknown(error.to_string());
+
         let (id, interest, outcome) = match entry.kind {
             // A leader starts its term with an empty entry.
             EntryKind::Normal if entry.data.is_empty() => return Ok(()),
             EntryKind::Normal => {
                 let (id, caller, command) = command::decode(&entry.data).map_err(unknown)?;
-                let interest = interest_in(id);
+                let interest = interest_in(id, wanted);
+
                 // As in etcd, alarms come before permissions, and the quota comes last.
                 let admitted = admit(&self.state.alarms, &command)
                     .and_then(|()| auth::may(&self.state.auth, &self.state.leases, caller, command.operation()));
@@ -220,15 +237,18 @@ impl Applier<'_> {
             }
             EntryKind::ConfChange => {
                 let command = roster::Command::decode(&entry.data).map_err(malformed)?;
-                (command.request, interest_in(command.request), self.configuration(entry, &command))
+                (command.request, interest_in(command.request, wanted), self.configuration(entry, &command))
             }
             EntryKind::ConfChangeV2 => {
                 let command = roster::Command::decode_v2(&entry.data).map_err(malformed)?;
-                (command.request, interest_in(command.request), self.configuration(entry, &command))
+                (command.request, interest_in(command.request, wanted), self.configuration(entry, &command))
             }
         };
-        self.stats.refusals += u64::from(outcome.is_err());
-        self.applied.refused.extend(outcome.is_err().then_some(entry.index));
+
+        if outcome.is_err() {
+            self.stats.refusals += 1;
+            self.applied.refused.push(entry.index);
+        }
         if interest != Interest::None {
             self.applied.outcomes.push((id, outcome));
         }
@@ -236,7 +256,9 @@ impl Applier<'_> {
     }
 
     fn command(&mut self, entry: &Entry, command: Command, wants_response: bool) -> Outcome {
+        // This comes first. Afterwards the batch holds the changes of the command, which would count twice.
         let fits = self.fits(&command);
+
         let outcome = match &command {
             Command::Range(request) => self.range(request, wants_response)?,
             Command::Put(request) => self.put(request, wants_response)?,
@@ -277,8 +299,10 @@ impl Applier<'_> {
             }
             Command::Nothing => Ok(Reply::Done),
         };
+
         let unread = std::mem::take(&mut self.unread);
         let outcome = if unread.is_empty() { outcome } else { outcome.map(|reply| self.with_unread(reply, unread)) };
+
         // The entry was applied here as on every member. Exceeding the local quota changes only the response.
         Ok(if fits { outcome } else { outcome.and(Err(Refusal::NoSpace)) })
     }
@@ -286,7 +310,9 @@ impl Applier<'_> {
     fn with_unread(&self, reply: Reply, unread: Vec<Version>) -> Reply {
         // A reply that waits for the disk must not keep old frames in memory.
         let log = Log { resident: Resident::default(), ..self.log.clone() };
-        let (count, size_bytes) = (unread.len(), unread.iter().map(Version::size_bytes).sum());
+        let count = unread.len();
+        let size_bytes = unread.iter().map(Version::size_bytes).sum();
+
         let read = move || {
             let records = unread.iter().map(|version| (version.location, version.modified));
             log.prefetch(records.clone());
@@ -327,6 +353,7 @@ impl Applier<'_> {
         if let Err(refusal) = check_put(&write.context(), write.leases(), request) {
             return Ok(Err(refusal));
         }
+
         let prev_kv = write.put(request, wants_response)?;
         Ok(Ok(Reply::Put(PutReply { revision: write.end(), prev_kv })))
     }

@@ -59,6 +59,7 @@ impl Outputs {
             invalid_messages,
             unwanted_snapshots,
         } = self;
+
         let is_single = appends.iter().map(|append| append.entries.len()).sum::<usize>() == 1;
         let first = if is_single { messages.len().min(1) } else { messages.len() };
         to.send(messages.drain(..first));
@@ -66,13 +67,17 @@ impl Outputs {
             to.append(std::mem::take(appends));
         }
         to.send(messages.drain(..));
+
         applies.drain(..).for_each(|apply| to.apply(apply));
+
         unwanted_snapshots.drain(..).for_each(|index| to.discard_snapshot(index));
         fetches.drain(..).for_each(|fetch| to.fetch(fetch));
         if let Some(release) = release.take() {
             to.release(release);
         }
+
         notices.drain(..).for_each(|notice| to.notify(notice));
+
         reads.drain(..).for_each(|id| to.read(id, Ok(())));
         failed_reads.drain(..).for_each(|(id, why)| to.read(id, Err(why)));
         rejected.drain(..).for_each(|(id, why)| to.rejected(id, why));

@@ -68,15 +68,15 @@ impl ProposalQueue {
     /// Trims the queue while there is no leader. Client proposals wait, as in etcd. Keeper's proposals and those beyond
     /// the limits are rejected.
     pub fn hold(&mut self, count_max: usize, bytes_max: usize) {
-        let (bytes, rejected) = (&mut self.bytes, &mut self.rejected);
         self.queue.retain(|(proposal, _)| {
             let keep = proposal.only_in.is_none();
             if !keep {
-                *bytes -= proposal.data.len();
-                rejected.push((proposal.id, Rejection::NotLeader));
+                self.bytes -= proposal.data.len();
+                self.rejected.push((proposal.id, Rejection::NotLeader));
             }
             keep
         });
+
         while self.queue.len() > count_max || (self.bytes > bytes_max && self.queue.len() > 1) {
             let (newest, _) = self.queue.pop_back().expect("longer than the bound");
             self.bytes -= newest.data.len();
@@ -98,19 +98,23 @@ impl ProposalQueue {
         let mut bytes = 0;
         while let Some((next, _)) = self.queue.front() {
             let size = next.data.len();
+            // An empty batch accepts any size, or a proposal above the limit would block the queue.
             if !batch.is_empty() && bytes + size > bytes_max {
                 break;
             }
+
             let (proposal, _) = self.queue.pop_front().expect("the queue is not empty");
             self.bytes -= size;
             if proposal.only_in.is_some() && proposal.only_in != leads {
                 self.rejected.push((proposal.id, Rejection::NotLeader));
                 continue;
             }
+
             bytes += size;
             self.attempt.push(proposal.id);
             batch.push(proposal.data);
         }
+
         !batch.is_empty()
     }
 

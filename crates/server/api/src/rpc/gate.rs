@@ -69,6 +69,7 @@ impl<'a> Gate<'a> {
                 let need = rule(&request, self.access.handle.settings())?;
                 self.admit(&need).await.map_err(|error| status(need.style, &error))?
             };
+
             handler(permit, request).await.map(Into::into)
         })
     }
@@ -119,10 +120,12 @@ impl<'a> Gate<'a> {
             }
             return Ok(Permit { gate: self, caller: Caller::default(), user_flow: None });
         };
+
         match Box::pin(self.authorize(operation, need.freshness)).await {
             Ok((caller, _)) => {
                 audited::permitted(self.access, self.client, &caller.user, operation);
-                Ok(Permit { gate: self, user_flow: Some(self.client.identified_as(&caller.user)), caller })
+                let user_flow = Some(self.client.identified_as(&caller.user));
+                Ok(Permit { gate: self, caller, user_flow })
             }
             Err(Error::Refused(refusal)) if refusal != Refusal::InvalidAuthToken => {
                 Err(earlier_refusal(self.access.handle, operation).unwrap_or(refusal).into())
@@ -134,6 +137,7 @@ impl<'a> Gate<'a> {
     /// [`Access::authorize`], which also reports the caller or the refusal to the audit log.
     async fn authorize(self, operation: Operation<'_>, freshness: Freshness) -> Result<(Caller, View), Error> {
         let decided = self.access.authorize(operation, freshness).await;
+
         match &decided {
             Ok((caller, _)) if caller.user.is_empty() => {}
             Ok((caller, _)) => audited::current(self.access.handle).iter().for_each(|it| it.identify(&caller.user)),
@@ -145,6 +149,7 @@ impl<'a> Gate<'a> {
             }
             Err(_) => {}
         }
+
         decided
     }
 }
@@ -166,6 +171,7 @@ fn earlier_refusal(handle: &Handle, operation: Operation<'_>) -> Option<Refusal>
         Operation::Txn(txn) if !check::is_read_only(txn) => command.txn = Some(txn.clone()),
         _ => return None,
     }
+
     let view = handle.view();
     if command.encoded_len() > handle.settings().max_request_bytes {
         Some(Refusal::RequestTooLarge)

@@ -134,22 +134,34 @@ fn propose_with_budget<'a>(
     let handle = permit.handle();
     let response = if bytes <= INLINE_BYTES_MIN { Response::Short } else { Response::Long(bytes) };
     let proposed = handle.propose_for_client(permit.origin(), command, response);
-    let encode = |reply: Result<Reply, Error>| {
-        let (reply, header) = (reply.map_err(|error| status_of(&error))?, handle.header(handle.revision()));
-        Ok::<_, Status>(move || Bytes::from(reply.encode(&header)))
-    };
+
     if let Response::Short = response {
-        return proposed.map(move |reply| Ok(Answer::Whole(encode(reply)?()))).left_future();
+        return proposed.map(move |reply| short_answer(handle, reply)).left_future();
     }
+
     // Boxed, to keep the future of a small write small.
     let reserved = Box::pin(async move {
         let mut reservation = reserve_response(&permit, bytes).await?;
         let reply = proposed.await.map_err(|error| status_of(&error))?;
-        let encode = encode(handle.read_reply(permit.flow(), &mut reservation, reply).await)?;
+
+        let encode = encoder(handle, handle.read_reply(permit.flow(), &mut reservation, reply).await)?;
         let message = permit.read_reserved(Length::long_if(bytes > INLINE_BYTES_MAX), &mut reservation, encode).await;
         Ok(with_reservation(message, reservation, Access::Write))
     });
     reserved.right_future()
+}
+
+/// Encodes a short reply on this thread.
+fn short_answer(handle: &Handle, reply: Result<Reply, Error>) -> Result<Answer, Status> {
+    let encode = encoder(handle, reply)?;
+    Ok(Answer::Whole(encode()))
+}
+
+/// Returns the work of encoding a reply with the current header, so that the caller can choose its thread.
+fn encoder(handle: &Handle, reply: Result<Reply, Error>) -> Result<impl FnOnce() -> Bytes + Send + use<>, Status> {
+    let reply = reply.map_err(|error| status_of(&error))?;
+    let header = handle.header(handle.revision());
+    Ok(move || Bytes::from(reply.encode(&header)))
 }
 
 /// Estimates the response size of a deletion, and passes the request back.

@@ -89,11 +89,13 @@ impl Handle {
         let is_maintenance = request.compaction.is_some() || request.alarm.is_some();
         let scheduler = if is_maintenance { &self.shares().maintenance } else { &self.shares().writes };
         let prepared = self.prepare(request);
+
         async move {
             let prepared = prepared?;
             if cost > 0 {
                 self.check_space(cost, prepared.data.len()).await?;
             }
+
             let pending = metrics::Pending::begin(&prepared.data);
             let response_bytes = if let Response::Long(bytes) = response { bytes } else { 0 };
             let work = write_cost(work, prepared.data.len(), response_bytes);
@@ -101,6 +103,7 @@ impl Handle {
                 None => Ok(Turn::unscheduled()),
                 Some((_, grant @ Some(_))) => Ok(Turn { grant, started: Instant::now() }),
                 Some((flow, None)) => {
+                    // Other writes may fill the quota or the disk during the wait, so the space is checked again.
                     let delayed = async {
                         let turn = self.wait_for_turn(scheduler, flow, work).await?;
                         self.check_space_again(cost, prepared.data.len()).await.map(|()| turn)
@@ -108,6 +111,7 @@ impl Handle {
                     Box::pin(delayed).await
                 }
             };
+
             let outcome = match turn {
                 Ok(turn) => self.wait_for(prepared, turn).await,
                 Err(error) => Err(error),
@@ -118,6 +122,7 @@ impl Handle {
                 Err(Error::Unavailable(Unavailable::TooManyRequests | Unavailable::Stopped)) => pending.withdrawn(),
                 Err(Error::Unavailable(_) | Error::Other(_)) => drop(pending),
             }
+
             if let (Err(Error::Refused(Refusal::NoSpace)), Some(quota)) = (&outcome, self.0.settings.quota_bytes) {
                 // Either an alarm is active, or the quota was reached after the check above.
                 let view = self.view();
@@ -125,6 +130,7 @@ impl Handle {
                     Box::pin(self.raise_no_space(quota, cost)).await?;
                 }
             }
+
             match (outcome, response) {
                 (Ok(reply @ Reply::Unread(..)), Response::Short) => {
                     Box::pin(self.read_reply(&flow.unwrap_or_default(), &mut None, reply)).await
@@ -140,6 +146,7 @@ impl Handle {
     /// If a record is unreadable. The member then halts.
     pub async fn read_reply(&self, flow: &Flow, reservation: &mut Option<Grant>, reply: Reply) -> Result<Reply, Error> {
         let Reply::Unread(_, unread) = &reply else { return Ok(reply) };
+
         let is_long = unread.count() > INLINE_RECORDS_MAX || unread.size_bytes() > INLINE_READ_BYTES_MAX;
         let read =
             self.shares().read_records(flow, Length::long_if(is_long), reservation, move || reply.clone().read()).await;
@@ -177,6 +184,7 @@ impl Handle {
         let would_wait = self.is_full() && store::request_cost_bytes(&request) == 0;
         let waiting_bytes = would_wait.then(|| request.encoded_len());
         let proposed = self.propose_as(origin, request, response);
+
         async move {
             if let Some(bytes) = waiting_bytes {
                 Box::pin(self.wait_for_space(bytes)).await?;
@@ -200,15 +208,18 @@ impl Handle {
     #[inline]
     fn prepare(&self, mut request: InternalRaftRequest) -> Result<Proposal, Error> {
         v2_expiry::check(&request, || self.view())?;
+
         let has_flag = request.lease_grant.is_some()
             || (request.cluster_member_attr_set.is_some() && self.view().lineage().is_native());
         if let Some(grant) = &mut request.lease_grant {
             grant.ttl = grant.ttl.max(store::Settings::lease_seconds_min_for(self.0.settings.election_timeout));
         }
+
         let mut proposal = Proposal::new(self.next_id(), request, None);
         if has_flag {
             proposal.data = store::with_flag(&proposal.data);
         }
+
         if proposal.data.len() > self.0.settings.max_request_bytes {
             return Err(Refusal::RequestTooLarge.into());
         }
@@ -221,7 +232,8 @@ impl Handle {
     /// # Errors
     /// If this member stops, or applies nothing for the request timeout.
     pub async fn turn(&self, flow: &Flow, bytes: usize) -> Result<Option<Grant>, Error> {
-        let (writes, cost) = (&self.shares().writes, write_cost(FEW_COMMANDS_WORK, bytes, 0));
+        let writes = &self.shares().writes;
+        let cost = write_cost(FEW_COMMANDS_WORK, bytes, 0);
         match writes.try_acquire(flow, cost) {
             None => Ok(Box::pin(self.wait_for_turn(writes, flow, cost)).await?.grant),
             grant => Ok(grant),
@@ -238,14 +250,19 @@ impl Handle {
             }
             grant
         });
-        let (timeout, applied) = (self.0.settings.request_timeout, || self.0.view.load().applied());
-        let (mut started, mut seen) = (Instant::now(), applied());
+
+        let timeout = self.0.settings.request_timeout;
+        let applied = || self.0.view.load().applied();
+        let mut started = Instant::now();
+        let mut seen = applied();
         loop {
             let check = (started + timeout).min(Instant::now() + PROGRESS_INTERVAL);
             let grant = timeout_at(check.into(), &mut granted).await.ok();
             if seen < applied() {
-                (started, seen) = (Instant::now(), applied());
+                started = Instant::now();
+                seen = applied();
             }
+
             if self.is_stopping() {
                 return Err(Unavailable::Stopped.into());
             } else if started.elapsed() >= timeout {
@@ -274,6 +291,7 @@ impl Handle {
     ) -> Result<Reply, Error> {
         let _traced = traces::proposal::Proposal::begin(id);
         let deadline = started + self.0.settings.request_timeout;
+
         let mut input = first;
         loop {
             let ticket = self.submit(id, input, grant.take())?;
@@ -284,6 +302,7 @@ impl Handle {
                 }
                 answer => return self.outcome(answer, started),
             };
+
             if reason == Unavailable::TooManyRequests {
                 Box::pin(tokio::time::sleep(BACKLOG_PAUSE)).await;
             }
@@ -296,8 +315,11 @@ impl Handle {
         if self.is_stopping() {
             return Err(Unavailable::Stopped.into());
         }
+
         let entry = self.0.settings.audit.as_ref().and_then(|_| audit::current());
         entry.iter().for_each(|entry| entry.set_outcome(None));
+
+        // The waiter is registered first. On an idle member, the result can arrive before `request` returns.
         let ticket = self.0.waiters.proposals.register(id, grant, Instant::now(), entry);
         if self.0.inbox.request(input).is_err() {
             self.0.waiters.proposals.answer(id, Err(Rejection::TooMany));
@@ -329,10 +351,12 @@ impl Handle {
         if self.is_full() {
             Box::pin(self.wait_for_space(bytes)).await?;
         }
+
         let Some(quota) = self.0.settings.quota_bytes else { return Ok(()) };
         if self.0.view.load().size_in_use_bytes() + cost < quota {
             return Ok(());
         }
+
         // Raise the alarm again if it was disarmed while the quota is still exceeded.
         let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
         let is_raised = self.view().alarms().iter().any(|raised| raised == alarm);
@@ -348,7 +372,9 @@ impl Handle {
         if cost == 0 {
             return Ok(());
         }
+
         self.check_space(cost, bytes).await?;
+
         if has_alarm() {
             // The alarm may have been disarmed through another member.
             Box::pin(self.linearizable()).await?;

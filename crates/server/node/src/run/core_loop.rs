@@ -87,6 +87,7 @@ impl Driver {
         let Driver { outputs, downstream, raft_log, .. } = self;
         crate::metrics::sending(&outputs.messages);
         crate::metrics::reads_failed(&outputs.failed_reads);
+
         let mut dispatcher = Dispatcher { downstream, raft_log, is_running: true };
         outputs.dispatch(&mut dispatcher);
         dispatcher.is_running
@@ -97,19 +98,19 @@ impl Driver {
         if status == *self.published {
             return;
         }
+
         if status.leader_term() != self.published.leader_term() {
             // Keeper expires leases only while this member is the leader.
             let _ = self.downstream.keeper.send(KeeperInput::Leads(status.leader_term(), status.lease_extension));
         }
-        let leadership = |status: &Status| {
-            (status.leader, status.leader_is_silent, status.term, status.role, status.is_learner, status.stall)
-        };
-        let leadership_changed = leadership(&status) != leadership(&self.published);
+
+        let leadership_changed = leadership_differs(&status, &self.published);
         let before = std::mem::replace(&mut self.published, Arc::new(status));
         self.downstream.latest_status.store(self.published.clone());
         if leadership_changed {
             self.downstream.status.send_replace(self.published.clone());
         }
+
         // Logging comes last because it may be slow.
         if let Some(transfer) = self.published.transfer.filter(|it| Some(*it) != before.transfer) {
             crate::metrics::transferring(transfer.reason);
@@ -125,6 +126,16 @@ impl Driver {
     }
 }
 
+/// Whether two statuses differ in a field for which the receivers of [`Downstream::status`] are woken.
+fn leadership_differs(status: &Status, before: &Status) -> bool {
+    status.leader != before.leader
+        || status.leader_is_silent != before.leader_is_silent
+        || status.term != before.term
+        || status.role != before.role
+        || status.is_learner != before.is_learner
+        || status.stall != before.stall
+}
+
 impl Consumer for Driver {
     fn batch(&mut self) -> &mut Batch {
         &mut self.batch
@@ -134,19 +145,24 @@ impl Consumer for Driver {
         if self.downstream.fatal.is_halted() {
             return false;
         }
+
         let Driver { core, batch, outputs, .. } = self;
         core.step(Input::Time(self.epoch.elapsed()));
         batch.reports.drain(..).for_each(|input| core.step(input));
         batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
+
         if !batch.requests.is_empty() {
             self.downstream.waiters.reads.seal();
         }
         batch.requests.drain(..).for_each(|input| core.step(input));
-        (batch.message_bytes, batch.request_bytes) = (0, 0);
+        batch.message_bytes = 0;
+        batch.request_bytes = 0;
+
         if let Some(rollback) = core.rollback() {
             self.downstream.fatal.rolled_back(self.published.id, rollback);
             return false;
         }
+
         core.take(outputs);
         self.downstream.deferred_commits.set_pending(core.has_unsent_commits());
         self.publish_status();

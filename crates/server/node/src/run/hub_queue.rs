@@ -190,21 +190,25 @@ impl Publisher for LockedQueue<'_> {
             queue.send(HubInput::Replaced(view.clone()));
             return Ok(());
         };
-        if counts.streams > 0 {
-            let bytes = bytes_of(&changes);
-            let full = counts.updates >= limits::WATCH_QUEUED_VIEWS_MAX
-                || counts.updates > 0 && counts.bytes + bytes > limits::WATCH_QUEUED_BYTES_MAX;
-            if counts.overflow.is_some() || full {
-                if counts.overflow.replace(view.clone()).is_none() {
-                    queue.send(HubInput::Overflow);
-                }
-            } else {
-                counts.updates += 1;
-                counts.bytes += bytes;
-                queue.send(HubInput::Publish(view.clone(), changes));
-            }
-            queue.backlog.resume_if_needed(counts);
+        if counts.streams == 0 {
+            return Ok(());
         }
+
+        let bytes = bytes_of(&changes);
+        // An empty queue accepts an update of any size.
+        let is_full = counts.updates >= limits::WATCH_QUEUED_VIEWS_MAX
+            || (counts.updates > 0 && counts.bytes + bytes > limits::WATCH_QUEUED_BYTES_MAX);
+        if counts.overflow.is_some() || is_full {
+            if counts.overflow.replace(view.clone()).is_none() {
+                queue.send(HubInput::Overflow);
+            }
+        } else {
+            counts.updates += 1;
+            counts.bytes += bytes;
+            queue.send(HubInput::Publish(view.clone(), changes));
+        }
+
+        queue.backlog.resume_if_needed(counts);
         Ok(())
     }
 
@@ -237,9 +241,13 @@ impl HubReceiver {
 
 /// The memory size of the events of one update.
 fn bytes_of(changes: &[Events]) -> usize {
-    let of_change =
-        |change: &Events| change.events.iter().map(|event| event.kv.len() + size_of::<Event>()).sum::<usize>();
-    changes.iter().map(|change| size_of::<Events>() + of_change(change)).sum()
+    changes.iter().map(bytes_of_change).sum()
+}
+
+/// The memory size of the events of one revision.
+fn bytes_of_change(change: &Events) -> usize {
+    let event_bytes: usize = change.events.iter().map(|event| event.kv.len() + size_of::<Event>()).sum();
+    size_of::<Events>() + event_bytes
 }
 
 #[cfg(test)]

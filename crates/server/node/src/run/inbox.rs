@@ -77,11 +77,15 @@ impl Queue for CoreQueue {
     /// An applied position alone does not justify a round, unless Core is waiting for it.
     fn has_work(&self) -> bool {
         let batch = &self.batch;
-        let is_position = |input: &Input| matches!(input, Input::Applied(applied) if applied.changes.is_empty());
         !batch.messages.is_empty()
             || !batch.requests.is_empty()
             || batch.reports.iter().any(|input| self.waits_for_applied || !is_position(input))
     }
+}
+
+/// Whether the input only reports an applied position, without a change of the membership.
+fn is_position(input: &Input) -> bool {
+    matches!(input, Input::Applied(applied) if applied.changes.is_empty())
 }
 
 /// The reason why [`Inbox::wait`] has returned.
@@ -147,6 +151,7 @@ impl Inbox {
     pub fn message(&self, message: Message) {
         let is_droppable = matches!(message.kind, MessageKind::App | MessageKind::Prop);
         let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
+
         self.put(|batch| {
             let has_space = batch.messages.len() < limits::MESSAGES_MAX
                 && fits(batch.message_bytes, bytes, limits::MESSAGE_BYTES_MAX);
@@ -174,12 +179,14 @@ impl Inbox {
             Input::Propose(proposal) => proposal.data.len(),
             _ => 0,
         };
+
         self.put(|batch| {
             let has_space = batch.requests.len() < limits::PROPOSALS_MAX
                 && fits(batch.request_bytes, bytes, ENTRIES.scale(limits::PROPOSAL_BYTES_MAX));
             if !has_space {
                 return Err(Full);
             }
+
             batch.request_bytes += bytes;
             batch.requests.push(input);
             Ok(())
@@ -190,6 +197,7 @@ impl Inbox {
     pub fn gather<R>(&self, work: impl FnOnce() -> R) -> R {
         let outermost = !GATHERING.replace(true);
         let done = work();
+
         if outermost {
             GATHERING.set(false);
             self.run_if_needed();
@@ -212,6 +220,7 @@ impl Inbox {
             if queue.accept_hand_over() {
                 return Wakeup::HandedOver;
             }
+
             let now = Instant::now();
             // Another owner sets the deadline again after its round, if Core still has one.
             if queue.deadline.take_if(|due| *due <= now).is_some() && queue.try_acquire() {
@@ -220,6 +229,7 @@ impl Inbox {
             if deadline <= now {
                 return Wakeup::Deadline;
             }
+
             let until = queue.deadline.map_or(deadline, |due| due.min(deadline));
             queue.sleeps_until = Some(until);
             queue = queue.wait_timeout(until - now);
@@ -248,6 +258,7 @@ impl Inbox {
         let result = put(&mut queue.batch);
         let acquired = !GATHERING.get() && try_acquire(&mut queue);
         drop(queue);
+
         if acquired {
             self.run();
         }
@@ -276,27 +287,34 @@ impl Inbox {
             // concurrent `open` finds Core idle and processes the queue.
             return self.combiner.lock().release();
         };
+
         for _ in 0..INLINE_ROUNDS_MAX {
             std::mem::swap(consumer.batch(), &mut self.combiner.lock().batch);
             let is_running = consumer.round();
+
             let mut queue = self.combiner.lock();
             if !is_running {
                 queue.close();
             }
             queue.waits_for_applied = consumer.waits_for_applied();
+
             queue.deadline = consumer.deadline();
+            // The core thread would otherwise sleep beyond the new deadline.
             if queue.deadline.is_some_and(|due| queue.sleeps_until.take_if(|until| due < *until).is_some()) {
                 queue.wake();
             }
+
             let had_subticks = std::mem::replace(&mut queue.needs_subticks, consumer.needs_subticks());
             if queue.needs_subticks && !had_subticks && !queue.is_closed() {
                 // This wakes the core thread, which is waiting for the next tick.
                 return queue.hand_over();
             }
+
             if queue.is_closed() || !queue.has_work() {
                 return queue.release();
             }
         }
+
         self.combiner.lock().hand_over();
     }
 }

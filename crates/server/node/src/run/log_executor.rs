@@ -124,19 +124,26 @@ impl LogExecutor {
     /// If the executor is closed.
     pub fn put(&self, job: LogJob) -> Result<(), Closed> {
         let may_inline = INLINE.get() == Inline::Allowed(self.address()) && job.is_small();
-        let min_idle = || self.min_idle * (1 + 2 * u32::from(self.write_ms.load(Ordering::Relaxed)));
+
         let mut queue = self.combiner.lock_open()?;
         if may_inline
             && queue.is_idle()
             && !queue.has_work()
-            && queue.idle_since.is_none_or(|since| since.elapsed() >= min_idle())
+            && queue.idle_since.is_none_or(|since| since.elapsed() >= self.required_idle())
             && queue.try_acquire()
         {
             INLINE.set(Inline::Acquired(self.address()));
         }
+
         queue.jobs.push_back(job);
         queue.wake_if_idle();
         Ok(())
+    }
+
+    /// How long Log must have been idle before an inline write, which grows with `write_ms`. See [`MIN_IDLE`].
+    fn required_idle(&self) -> Duration {
+        let write_ms = u32::from(self.write_ms.load(Ordering::Relaxed));
+        self.min_idle * (1 + 2 * write_ms)
     }
 
     /// Runs `work`, then writes the appends that it has queued, if they qualify for an inline write.
@@ -145,20 +152,24 @@ impl LogExecutor {
     pub fn write_after<R>(&self, work: impl FnOnce() -> R) -> R {
         /// Resets `INLINE` and releases Log, even if `work` panics.
         struct Scope<'a>(&'a LogExecutor);
+
         impl<'a> Scope<'a> {
             fn take_owner(&self) -> Option<Owner<'a>> {
                 let acquired = INLINE.replace(Inline::Forbidden) == Inline::Acquired(self.0.address());
                 acquired.then(|| Owner(self.0))
             }
         }
+
         impl Drop for Scope<'_> {
             fn drop(&mut self) {
                 drop(self.take_owner());
             }
         }
+
         assert_eq!(INLINE.replace(Inline::Allowed(self.address())), Inline::Forbidden, "write_after is not nested");
         let scope = Scope(self);
         let done = work();
+
         if let Some(owner) = scope.take_owner() {
             self.write_inline(owner);
         }
@@ -174,6 +185,7 @@ impl LogExecutor {
                 Err(fault) => return self.fatal.stop(fault),
             };
             batch.clear();
+
             if let Some(release) = release.filter(|_| !self.fatal.is_halted()) {
                 match self.with_log(|log| log.release(release)) {
                     // It continues with the next batch, unless a newer one replaces it.
@@ -183,6 +195,7 @@ impl LogExecutor {
                 }
             }
             drop(owner);
+
             let Some(mark) = mark else { continue };
             if self.combiner.lock().jobs.is_empty() {
                 self.inbox.report(Input::Appended(mark));
@@ -191,6 +204,7 @@ impl LogExecutor {
                 self.inbox.report_without_running(Input::Appended(mark));
             }
         }
+
         if let Some(log) = self.combiner.component().take()
             && !self.fatal.is_halted()
             && let Err(fault) = log.close()
@@ -208,7 +222,9 @@ impl LogExecutor {
     /// at shutdown.
     fn wait(&self, batch: &mut Vec<Append>) -> Option<(Owner<'_>, Option<Release>)> {
         let mut queue = self.combiner.wait_for_work()?;
-        let (mut bytes, mut release) = (0, None);
+
+        let mut bytes = 0;
+        let mut release = None;
         while bytes < limits::LOG_BATCH_BYTES_MAX
             && let Some(job) = queue.jobs.pop_front()
         {
@@ -218,6 +234,7 @@ impl LogExecutor {
                 LogJob::Release(newest) => release = Some(newest),
             }
         }
+
         Some((Owner(self), release))
     }
 
@@ -231,10 +248,13 @@ impl LogExecutor {
             }
         }
         drop(queue);
+
         match self.write(&batch) {
             Ok(mark) => {
                 drop(owner);
-                mark.into_iter().for_each(|mark| self.inbox.report(Input::Appended(mark)));
+                if let Some(mark) = mark {
+                    self.inbox.report(Input::Appended(mark));
+                }
             }
             // Only the log thread may wait for free space.
             Err(fault) if fault.is_full() => self.combiner.lock().jobs.push_front(LogJob::Append(batch)),
@@ -254,25 +274,33 @@ impl LogExecutor {
         if self.fatal.is_halted() {
             return Ok(None);
         }
+
         self.with_log(|log| {
             let mut timed = crate::metrics::disk::WalWrite::begin();
             let mark = log.append_with(batch, || timed.begin_sync())?;
+
             batch.iter().for_each(|append| super::raft_log::on_dropped(&append.dropped));
             if batch.iter().any(|append| append.must_sync) {
-                let took = timed.started.elapsed();
-                self.write_ms.store(took.as_millis().try_into().unwrap_or(u16::MAX), Ordering::Relaxed);
-                let bytes: usize = batch.iter().flat_map(|append| &append.entries).map(|entry| entry.data.len()).sum();
-                if bytes <= TIMED_BYTES_MAX {
-                    self.shortest_sync.fetch_min(took.as_micros().try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
-                }
+                self.record_sync(batch, timed.started.elapsed());
             }
             if mark.is_some() {
                 let entries = batch.iter().flat_map(|append| &append.entries).map(|entry| &entry.data[..]);
                 traces::proposal::written(entries, timed.started, timed.written);
                 timed.end(log.stats());
             }
+
             Ok(mark)
         })
+    }
+
+    /// Records how long it took to write and sync `batch`.
+    fn record_sync(&self, batch: &[Append], took: Duration) {
+        self.write_ms.store(took.as_millis().try_into().unwrap_or(u16::MAX), Ordering::Relaxed);
+
+        let bytes: usize = batch.iter().flat_map(|append| &append.entries).map(|entry| entry.data.len()).sum();
+        if bytes <= TIMED_BYTES_MAX {
+            self.shortest_sync.fetch_min(took.as_micros().try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
+        }
     }
 
     /// The caller must own Log.

@@ -72,15 +72,19 @@ impl StoreExecutor {
             return Ok(());
         }
         drop(queue);
+
         let declined = match self.combiner.component().as_mut() {
             Some(worker) => worker.try_inline(job),
             None => Some(job),
         };
+
         let mut queue = self.combiner.lock();
         if let Some(job) = declined {
+            // Jobs that were queued in the meantime must not overtake this one.
             queue.jobs.push_front(job);
         }
         queue.release();
+
         if queue.in_long_sleep && self.deferred_commits.needs_polling() {
             queue.wake();
         }
@@ -91,6 +95,7 @@ impl StoreExecutor {
     pub fn drive(&self, inbox: &Inbox) {
         /// Drops Store, even after a panic. That ends the sync, sweep and index threads.
         struct Close<'a>(&'a StoreExecutor);
+
         impl Drop for Close<'_> {
             fn drop(&mut self) {
                 let mut queue = self.0.combiner.lock();
@@ -100,9 +105,11 @@ impl StoreExecutor {
                 let _worker = self.0.combiner.component().take();
             }
         }
+
         let _close = Close(self);
         // The member must halt before Store is dropped.
         let _panics = os::threads::PanicGuard;
+
         let mut timeout = FLUSH_EVERY;
         let mut flushed = Instant::now();
         loop {
@@ -110,6 +117,7 @@ impl StoreExecutor {
             if self.fatal.is_halted() {
                 return;
             }
+
             let is_last = matches!(job, Some(StoreJob::End));
             if let Some(worker) = self.combiner.component().as_mut() {
                 let is_busy = job.is_some();
@@ -126,6 +134,7 @@ impl StoreExecutor {
                 timeout = worker.idle_timeout();
             }
             self.combiner.lock().release();
+
             if self.deferred_commits.is_due() {
                 inbox.report(Input::SendCommits);
             }
@@ -133,6 +142,7 @@ impl StoreExecutor {
                 break;
             }
         }
+
         self.combiner.lock().close();
         let worker = self.combiner.component().take();
         if let Some(worker) = worker {
@@ -148,16 +158,19 @@ impl StoreExecutor {
         // This is read under the lock. A commit deferred earlier shortens the timeout, and for a later one
         // `run_or_put` sees `in_long_sleep`.
         let deadline = Instant::now() + self.deferred_commits.limit_timeout(timeout);
+
         loop {
             let now = Instant::now();
             if queue.try_acquire_for_work() {
                 return queue.jobs.pop_front();
             }
+
             let is_due = now >= deadline || (queue.in_long_sleep && self.deferred_commits.needs_polling());
             if self.fatal.is_halted() || (is_due && queue.try_acquire()) {
                 queue.in_long_sleep = false;
                 return None;
             }
+
             let left = deadline.saturating_duration_since(now);
             queue.in_long_sleep = left > SHORT_SLEEP;
             queue = queue.wait_timeout(left.max(SHORT_SLEEP));

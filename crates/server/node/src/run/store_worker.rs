@@ -16,6 +16,7 @@ use disk::OsDisk;
 use member::boot::Kept;
 use member::core::{Apply, Input, Status};
 use member::corruption::Adoption;
+use member::ids::RequestId;
 use member::store_driver::{Effect, StoreDriver, Sync};
 use member::{Fault, boot, limits};
 use net::inline_poll;
@@ -23,7 +24,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use store::auth::AuthChange;
-use store::{IndexWriter, SweepStep, View};
+use store::{IndexWriter, Refusal, Reply, SweepStep, View};
 use tokio::sync::oneshot;
 
 /// Work for Store.
@@ -131,6 +132,7 @@ impl Worker {
         if self.context.fatal.is_halted() {
             return;
         }
+
         let result = match job {
             StoreJob::Apply(Apply::Entries(entries)) => self.apply(&entries),
             StoreJob::Apply(Apply::Restore(meta)) => self.restore(&meta),
@@ -159,6 +161,7 @@ impl Worker {
             }
             StoreJob::End => Ok(()),
         };
+
         if let Err(fault) = result.and_then(|()| self.execute()) {
             self.context.fatal.stop(fault);
         } else if std::mem::take(&mut self.has_changed_auth) {
@@ -179,7 +182,9 @@ impl Worker {
     fn apply(&mut self, entries: &[store::Entry]) -> Result<(), Fault> {
         let started = Instant::now();
         let slow_threshold = self.context.slow_threshold;
-        let (catches_up, compacted) = (self.driver.is_replaying(), self.driver.store().compacted());
+        let catches_up = self.driver.is_replaying();
+        let compacted = self.driver.store().compacted();
+
         let is_awaited = |id| !self.context.waiters.proposals.is_abandoned(id);
         self.driver.apply(entries, is_awaited, |applied, store| {
             let took = started.elapsed();
@@ -187,6 +192,7 @@ impl Worker {
             self.has_changed_auth |= applied.auth.contains(&AuthChange::Changed);
             crate::metrics::applied(took, entries, applied, slow_threshold);
             crate::metrics::stored(&store.stats(), &mut self.counted_applies);
+
             // Log replay at startup uses large batches, which are expected to be slow.
             if took > slow_threshold && !catches_up {
                 let is_protected = self.context.view.load().auth().is_enabled() || store.view().auth().is_enabled();
@@ -194,6 +200,7 @@ impl Worker {
                 telemetry::slow::applied(took, slow_threshold, entries, telemetry::slow::Keys::hidden_if(is_protected));
             }
         })?;
+
         if self.driver.store().compacted() != compacted {
             self.reclaim.begin_compaction(self.driver.store());
         }
@@ -337,8 +344,10 @@ impl Context {
     /// `publish`.
     fn report_auth(&self, next: View, publish: impl FnOnce(View)) {
         let published = self.view.load();
-        let (before, after) = (published.auth(), next.auth());
+        let before = published.auth();
+        let after = next.auth();
         let has_changed = before.revision() != after.revision() || before.is_enabled() != after.is_enabled();
+
         if has_changed {
             auth_log::log_changes(before, after);
             let roles = before.role_changes(after).filter_map(|[_, new]| Some(&new?.name));
@@ -352,6 +361,7 @@ impl Context {
             telemetry::slow::forget_keys();
         }
         drop(published);
+
         publish(next);
         if has_changed {
             self.certificates.announce();
@@ -371,20 +381,20 @@ impl Context {
             }
             Effect::Leases(changes) => drop(self.keeper.send(KeeperInput::Leases(changes))),
             Effect::ReplaceLeases(view) => drop(self.keeper.send(KeeperInput::Reset(view))),
-            Effect::Answer(outcomes) => {
-                let is_single = outcomes.len() == 1;
-                let answer = || {
-                    for (id, outcome) in outcomes {
-                        self.waiters.outcome(id, outcome);
-                    }
-                };
-                if is_single { inline_poll::defer_poll(answer) } else { answer() }
-            }
+            Effect::Answer(outcomes) if outcomes.len() == 1 => inline_poll::defer_poll(|| self.answer(outcomes)),
+            Effect::Answer(outcomes) => self.answer(outcomes),
             Effect::Applied(applied) => self.inbox.applied(applied),
             Effect::Notify => self.roster_changed.send_modify(|count| *count += 1),
             Effect::Durable(index) => self.inbox.report_without_running(Input::Synced(index)),
             // The sync thread outlives the worker.
             Effect::Sync(sync) => drop(self.syncs.send(sync)),
+        }
+    }
+
+    /// Passes each outcome to the waiter of its request.
+    fn answer(&self, outcomes: Vec<(RequestId, Result<Reply, Refusal>)>) {
+        for (id, outcome) in outcomes {
+            self.waiters.outcome(id, outcome);
         }
     }
 }

@@ -51,11 +51,13 @@ impl Waiters {
     pub fn answer(&self, id: u64, answer: ProposalAnswer) -> bool {
         let waiter = self.shard(id).remove(&id);
         let Some(Waiter { sender, grant, audit, .. }) = waiter else { return false };
+
         if let Some(entry) = audit
             && let Ok(outcome) = &answer
         {
             entry.set_outcome(Some(outcome.as_ref().map(applied).map_err(|refusal| refusal.message())));
         }
+
         let Some(sender) = sender else { return false };
         // The client may have just disconnected.
         let _ = sender.send((answer, grant));
@@ -77,7 +79,9 @@ impl Waiters {
     /// `kept_for`. A proposal that was lost on its way to the leader never gets a result.
     pub fn expire(&self, now: Instant, lost_after: Duration, kept_for: Duration) {
         // They are released without a lock.
-        let (mut grants, mut entries) = (Vec::new(), Vec::new());
+        let mut grants = Vec::new();
+        let mut entries = Vec::new();
+
         for (number, has_abandoned) in (0..).zip(&self.has_abandoned) {
             let mut shard = self.shard(number);
             shard.retain(|_, waiter| {
@@ -133,8 +137,8 @@ pub struct Ticket {
 impl Ticket {
     /// Waits for the result, and passes the grant back. Returns `None` if the member stops or stalls.
     pub async fn answer(mut self, grant: &mut Option<Grant>) -> Option<ProposalAnswer> {
-        let answer;
-        (answer, *grant) = (&mut self.receiver).await.ok()?;
+        let (answer, returned_grant) = (&mut self.receiver).await.ok()?;
+        *grant = returned_grant;
         Some(answer)
     }
 }
