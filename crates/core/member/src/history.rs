@@ -1,8 +1,8 @@
 //! Keeps members apart that have the same ids and different histories (`docs/decisions/029-histories.md`).
 //!
-//! Members show each other a [`HistorySummary`], and exchange no entries if the summaries are [apart](Relation::Apart). That stops
-//! nobody. Only a history that is [unconfirmed] stops serving, and only when a peer proves that it has replaced an
-//! older one.
+//! Members show each other a [`HistorySummary`], and exchange no entries if the summaries are [apart](Relation::Apart).
+//! That stops nobody. Only a history that is [unconfirmed] stops serving, and only when a peer proves that it has
+//! replaced an older one.
 
 mod at_start;
 pub mod saved;
@@ -37,8 +37,12 @@ pub fn committed(store: &Lineage, entries: &[Entry], commit: Index) -> Lineage {
 /// Two restores of one backup differ only from their first request on. Until then, a restored member recognises the
 /// other by its claim that this member has run. That claim must therefore be false in its own history.
 pub fn first_request(own: &HistorySummary) -> Option<InternalRaftRequest> {
-    let list = || InternalRaftRequest { alarm: Some(AlarmRequest::default()), ..InternalRaftRequest::default() };
-    (own.is_unused_restore || lacks_first_request(&own.lineage)).then(list)
+    if !own.is_unused_restore && !lacks_first_request(&own.lineage) {
+        return None;
+    }
+
+    // The default action only lists the alarms.
+    Some(InternalRaftRequest { alarm: Some(AlarmRequest::default()), ..InternalRaftRequest::default() })
 }
 
 /// Whether a write-ahead log that begins after `base` is that of a restore without an election. This also recognises
@@ -52,6 +56,7 @@ pub(crate) fn has_request(entries: &[Entry]) -> bool {
     entries.iter().any(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty())
 }
 
+/// Whether this history began with a restore, and has no request yet.
 pub(crate) fn lacks_first_request(lineage: &Lineage) -> bool {
     lineage.is_restored() && lineage.id().is_none()
 }
@@ -59,5 +64,6 @@ pub(crate) fn lacks_first_request(lineage: &Lineage) -> bool {
 /// The lineage that a write-ahead log shows by itself, from the position before `entries` up to `commit`.
 pub(crate) fn of_log((index, term): (Index, Term), entries: &[Entry], commit: Index) -> Lineage {
     // Only a log from the very beginning tells the revision with which its history began.
-    committed(&if index == Index(0) { Lineage::default() } else { Lineage::unmarked(index, term, 0) }, entries, commit)
+    let base = if index == Index(0) { Lineage::default() } else { Lineage::unmarked(index, term, 0) };
+    committed(&base, entries, commit)
 }

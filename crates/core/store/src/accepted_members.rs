@@ -37,34 +37,46 @@ impl AcceptedMembers {
     /// Learns from the entries that follow `roster`, which need not be committed. They may promote, update or remove a
     /// learner, or publish its name.
     pub fn add_entries(&mut self, roster: &Roster, entries: impl Iterator<Item = Entry>) {
+        // The additions whose result is still unknown.
         let mut open = BTreeSet::new();
         // The id of a successor is known before its addition, so its removal may be a cancellation.
         let mut successors: BTreeSet<MemberId> = roster.successors().iter().map(|member| member.id).collect();
+
         for entry in entries {
             let named = match Command::of(&entry) {
                 Some(command) if command.depends_on_flag() => {
-                    open.extend((entry.index > self.until).then_some(command.id));
+                    if entry.index > self.until {
+                        open.insert(command.id);
+                    }
                     None
                 }
                 Some(Command { kind: ChangeKind::Remove, id, successor, .. }) => {
                     successors.extend(successor.map(|member| member.id));
-                    Some(id).filter(|id| !successors.contains(id))
+                    if successors.contains(&id) { None } else { Some(id) }
                 }
-                Some(command) => (command.promote || command.kind == ChangeKind::Update).then_some(command.id),
+                Some(command) if command.promote || command.kind == ChangeKind::Update => Some(command.id),
+                Some(_) => None,
                 None if open.is_empty() || entry.kind != EntryKind::Normal => None,
                 None => published_by(&entry.data),
             };
-            self.accepted.extend(named.and_then(|id| open.take(&id)));
+
+            if let Some(id) = named
+                && open.remove(&id)
+            {
+                self.accepted.insert(id);
+            }
         }
     }
 
     /// A limit that gives the addition of `id` at `index` its original result, if that is known. `roster` is the one
     /// before that entry.
     pub fn learners_max(&self, roster: &Roster, index: Index, id: MemberId) -> Option<usize> {
-        let precedes_joiner = self.joiner.is_some_and(|own| roster.get(own).is_none() && !roster.is_removed(own));
-        match self.accepted.contains(&id) {
-            true => Some(usize::MAX),
-            false => (index <= self.until || precedes_joiner).then_some(0),
+        if self.accepted.contains(&id) {
+            return Some(usize::MAX);
         }
+
+        // Where `accepted` is complete, an id that it lacks was refused.
+        let precedes_joiner = self.joiner.is_some_and(|own| roster.get(own).is_none() && !roster.is_removed(own));
+        if index <= self.until || precedes_joiner { Some(0) } else { None }
     }
 }

@@ -27,8 +27,8 @@ const NO_DATA: u64 = 1;
 
 /// The position of a store, and how it got there. The default is that of an empty store.
 ///
-/// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID.DATA.NATIVE`, then each mark as
-/// `INDEX.TERM.REVISION.TAG`, separated by commas. `.0.0` at the end of the origin is omitted.
+/// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID.DATA.NATIVE`, then each
+/// mark as `INDEX.TERM.REVISION.TAG`, separated by commas. `.0.0` at the end of the origin is omitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
     /// The last applied entry.
@@ -117,16 +117,20 @@ impl Lineage {
         self
     }
 
-    /// Completes a lineage that an older build or an import has cut with a `saved` one of the same store. One from a later
-    /// position cannot be that, and is ignored.
+    /// Completes a lineage that an older build or an import has cut with a `saved` one of the same store. One from a
+    /// later position cannot be that, and is ignored.
     #[must_use]
     pub fn continuing(self, saved: Option<&Lineage>) -> Lineage {
-        let is_earlier =
-            |it: &&Lineage| it.applied <= self.applied && it.term <= self.term && it.revision <= self.revision;
-        match saved.filter(is_earlier).filter(|_| !self.has_origin()) {
-            Some(saved) if self.has_marks() => self.with_origin_of(saved),
-            Some(saved) => saved.at(self.applied, self.term, self.revision).with_origin_of(saved),
-            None => self,
+        let Some(saved) = saved else { return self };
+        let is_earlier = saved.applied <= self.applied && saved.term <= self.term && saved.revision <= self.revision;
+        if self.has_origin() || !is_earlier {
+            return self;
+        }
+
+        if self.has_marks() {
+            self.with_origin_of(saved)
+        } else {
+            saved.at(self.applied, self.term, self.revision).with_origin_of(saved)
         }
     }
 
@@ -152,22 +156,30 @@ impl Lineage {
 
     /// Advances over the next entry, except for the revision. Returns whether the entry got a mark.
     pub fn push(&mut self, entry: &Entry) -> bool {
+        // A term gets marks up to its first request, because the entries before it have no random id.
         let is_open = self.marks.last().is_some_and(|last| last.tag == 0);
         let is_marked = entry.term > FOUNDING_TERM && (entry.term != self.term || is_open);
+
         if self.term <= FOUNDING_TERM {
             self.origin.revision = self.revision;
         }
-        (self.applied, self.term) = (entry.index, entry.term);
-        if is_marked {
-            let is_request = entry.kind == EntryKind::Normal && !entry.data.is_empty();
-            let tag = if is_request { XxHash3_64::oneshot(&entry.data).max(1) } else { 0 };
-            if self.origin.revision != 0 && self.origin.id == 0 {
-                self.origin.id = tag;
-            }
-            let mark = Mark { index: entry.index, term: entry.term, revision: self.revision, tag };
-            self.marks = newest(&self.marks, MARKS_MAX - 1).iter().copied().chain([mark]).collect();
+        self.applied = entry.index;
+        self.term = entry.term;
+        if !is_marked {
+            return false;
         }
-        is_marked
+
+        let is_request = entry.kind == EntryKind::Normal && !entry.data.is_empty();
+        // The tag 0 is reserved for entries that are not requests.
+        let tag = if is_request { XxHash3_64::oneshot(&entry.data).max(1) } else { 0 };
+        if self.origin.revision != 0 && self.origin.id == 0 {
+            self.origin.id = tag;
+        }
+
+        let mark = Mark { index: entry.index, term: entry.term, revision: self.revision, tag };
+        self.marks = newest(&self.marks, MARKS_MAX - 1).iter().copied().chain([mark]).collect();
+        assert!(self.marks.len() <= MARKS_MAX, "the text of a lineage with more marks could not be read back");
+        true
     }
 
     /// The last term in which the store was at `revision`, as far as the marks reach. A revision that is not positive
@@ -176,6 +188,7 @@ impl Lineage {
         if revision <= 0 || revision >= self.revision {
             return self.term;
         }
+
         let begun = self.marks.iter().rfind(|mark| mark.revision <= revision);
         begun.or(self.marks.first()).map_or(self.term, |mark| mark.term)
     }
@@ -223,11 +236,9 @@ impl Lineage {
 
     /// Whether the two are known to come from different bootstraps or restores.
     pub fn has_other_origin(&self, other: &Lineage) -> bool {
-        let (one, two) = (self.origin, other.origin);
-        let differs = |one: u64, two: u64| one != 0 && two != 0 && one != two;
-        differs(one.revision.cast_unsigned(), two.revision.cast_unsigned())
-            || differs(one.id, two.id)
-            || differs(one.data, two.data)
+        known_to_differ(self.origin.revision.cast_unsigned(), other.origin.revision.cast_unsigned())
+            || known_to_differ(self.origin.id, other.origin.id)
+            || known_to_differ(self.origin.data, other.origin.data)
     }
 
     /// Whether this is a restored backup to which no leader has added anything.
@@ -240,8 +251,8 @@ impl Lineage {
         self.applied <= other.applied && self.relation(other) == Relation::Same
     }
 
-    /// Whether this store provably has all that was written up to `revision` in the history of `earlier`, which may have
-    /// gone on since. The two can have parted at any mark that `earlier` has not seen.
+    /// Whether this store provably has all that was written up to `revision` in the history of `earlier`, which may
+    /// have gone on since. The two can have parted at any mark that `earlier` has not seen.
     pub fn continues(&self, earlier: &Lineage, revision: i64) -> bool {
         let is_shared = self.marks.iter().all(|mark| mark.index <= earlier.applied || mark.revision >= revision);
         !earlier.is_blank() && earlier.is_ancestor_of(self) && revision <= self.revision && is_shared
@@ -261,27 +272,63 @@ impl Lineage {
         if self.has_other_origin(other) {
             return Relation::Apart { shared: None };
         }
-        let start = behind.marks.first().zip(ahead.marks.first()).map(|(one, two)| one.index.max(two.index));
-        let [own, others] = [behind, ahead].map(|it| it.marks_in(start.unwrap_or(Index::MAX), behind.applied));
-        let is_equal = |(one, two): &(&Mark, &Mark)| (one.index, one.term, one.tag) == (two.index, two.term, two.tag);
-        let equal = own.iter().zip(others).take_while(is_equal).count();
+
+        // Only the range that both cover is compared, because either may have dropped its oldest marks.
+        let start = match (behind.marks.first(), ahead.marks.first()) {
+            (Some(one), Some(two)) => one.index.max(two.index),
+            _ => Index::MAX,
+        };
+        let own = behind.marks_in(start, behind.applied);
+        let others = ahead.marks_in(start, behind.applied);
+
+        let equal = own.iter().zip(others).take_while(|(one, two)| one.is_same_entry(two)).count();
+        // Entries other than requests can be equal in unrelated histories.
         let has_common_request = own[..equal].iter().any(|mark| mark.tag != 0);
         if let Some(fork) = own.get(equal).into_iter().chain(others.get(equal)).min_by_key(|mark| mark.index) {
             return Relation::Apart { shared: has_common_request.then_some(fork.revision) };
         }
-        // Marks are complete from the first one on, so they give the term at every later index.
-        let covering = ahead.marks.iter().rfind(|mark| mark.index <= behind.applied).map(|mark| mark.term);
-        let term_there = covering.or((ahead.applied == behind.applied).then_some(ahead.term));
+
+        let term_there = ahead.term_of_entry(behind.applied);
         if behind.term > ahead.term || term_there.is_some_and(|term| term != behind.term) {
             return Relation::Apart { shared: None };
         }
+
         if has_common_request { Relation::Same } else { Relation::Unknown }
     }
 
+    /// The term of the entry at `index`, if it is known. `index` must not be after the last applied entry.
+    fn term_of_entry(&self, index: Index) -> Option<Term> {
+        // Marks are complete from the first one on, so they give the term at every later index.
+        match self.marks.iter().rfind(|mark| mark.index <= index) {
+            Some(mark) => Some(mark.term),
+            None if index == self.applied => Some(self.term),
+            None => None,
+        }
+    }
+
+    /// The marks from `first` to `last`, both included.
     fn marks_in(&self, first: Index, last: Index) -> &[Mark] {
         let marks = &self.marks[self.marks.partition_point(|mark| mark.index < first)..];
         &marks[..marks.partition_point(|mark| mark.index <= last)]
     }
+}
+
+impl Mark {
+    /// Whether the two mark the same entry. The revisions are ignored, because a write-ahead log does not tell them.
+    fn is_same_entry(&self, other: &Mark) -> bool {
+        self.index == other.index && self.term == other.term && self.tag == other.tag
+    }
+
+    /// Reads `INDEX.TERM.REVISION.TAG`.
+    fn parse(text: &str) -> Result<Mark, Malformed> {
+        let [index, term, revision, tag] = numbers(Some(text))?;
+        Ok(Mark { index: Index(index), term: Term(term), revision: revision.cast_signed(), tag })
+    }
+}
+
+/// Compares a field of two origins, in which 0 stands for an unknown value.
+fn known_to_differ(one: u64, two: u64) -> bool {
+    one != 0 && two != 0 && one != two
 }
 
 fn newest(marks: &[Mark], count: usize) -> &[Mark] {
@@ -292,6 +339,7 @@ impl fmt::Display for Lineage {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Lineage { applied, term, revision, origin, marks } = self;
         let Origin { revision: first, id, data, is_native } = *origin;
+
         write!(out, "{applied:x}.{term:x}.{revision:x},{first:x}.{id:x}")?;
         if data != 0 || is_native {
             write!(out, ".{data:x}.{}", u8::from(is_native))?;
@@ -311,23 +359,21 @@ impl FromStr for Lineage {
     fn from_str(text: &str) -> Result<Lineage, Malformed> {
         let mut parts = text.split(',');
         let [applied, term, revision] = numbers(parts.next())?;
+
         let origin = parts.next();
         let [first, id, data, native] = numbers(origin).or(numbers(origin).map(|[first, id]| [first, id, 0, 0]))?;
-        let mark = |[index, term, revision, tag]: [u64; 4]| Mark {
-            index: Index(index),
-            term: Term(term),
-            revision: revision.cast_signed(),
-            tag,
-        };
-        let marks: Arc<[Mark]> = parts.map(|part| numbers(Some(part)).map(mark)).collect::<Result<_, _>>()?;
+        let origin = Origin { revision: first.cast_signed(), id, data, is_native: native == 1 };
+
+        let marks: Arc<[Mark]> = parts.map(Mark::parse).collect::<Result<_, _>>()?;
         if marks.len() > MARKS_MAX || !marks.is_sorted_by(|one, two| one.index < two.index) {
             return Err(Malformed);
         }
-        let origin = Origin { revision: first.cast_signed(), id, data, is_native: native == 1 };
+
         Ok(Lineage { applied: Index(applied), term: Term(term), revision: revision.cast_signed(), origin, marks })
     }
 }
 
+/// Reads exactly `N` hexadecimal numbers that are separated by dots.
 fn numbers<const N: usize>(part: Option<&str>) -> Result<[u64; N], Malformed> {
     let parsed = part.ok_or(Malformed)?.split('.').map(|number| u64::from_str_radix(number, 16).map_err(|_| Malformed));
     parsed.collect::<Result<Vec<u64>, _>>()?.try_into().map_err(|_| Malformed)

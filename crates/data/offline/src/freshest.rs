@@ -46,14 +46,26 @@ pub struct Survivor {
 /// # Errors
 /// If a directory cannot be read, or the directories belong to different clusters.
 pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survivor>, Error> {
-    let inspect = |dir: &PathBuf| match survivor(dir, lock_timeout) {
-        // These name a file relative to the directory, or none.
-        Err(error @ (Error::Member(_) | Error::Damaged(_) | Error::NeedsSalvage { .. })) => {
-            Err(Error::Refused(format!("{}: {error}", dir.display())))
-        }
-        result => result,
-    };
-    let mut found = dirs.iter().map(inspect).collect::<Result<Vec<_>, Error>>()?;
+    let mut found = dirs.iter().map(|dir| inspect(dir, lock_timeout)).collect::<Result<Vec<_>, Error>>()?;
+    check_one_cluster(&found)?;
+
+    found.sort_by_key(|(it, _)| std::cmp::Reverse((it.last_term, it.last_index, it.applied, it.revision)));
+    let (mut survivors, stored): (Vec<Survivor>, Vec<StoredHistory>) = found.into_iter().unzip();
+
+    let numbers = histories::numbers(&stored);
+    assert_eq!(numbers.len(), survivors.len(), "every directory has the number of a history");
+    for (at, survivor) in survivors.iter_mut().enumerate() {
+        survivor.history = numbers[at];
+        survivor.shared_revision = histories::shared_revision(&stored[at], &stored);
+    }
+
+    // The sort is stable, so the newest stays first within each history.
+    survivors.sort_by_key(|survivor| survivor.history);
+    Ok(survivors)
+}
+
+/// Refuses directories of different clusters.
+fn check_one_cluster(found: &[(Survivor, StoredHistory)]) -> Result<(), Error> {
     let differs = |pair: &&[(Survivor, StoredHistory)]| pair[0].0.identity.cluster_id != pair[1].0.identity.cluster_id;
     if let Some([(one, _), (other, _)]) = found.windows(2).find(differs) {
         return Err(Error::Refused(format!(
@@ -64,23 +76,27 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
             other.identity.cluster_id
         )));
     }
-    found.sort_by_key(|(it, _)| std::cmp::Reverse((it.last_term, it.last_index, it.applied, it.revision)));
-    let (mut survivors, stored_histories): (Vec<Survivor>, Vec<StoredHistory>) = found.into_iter().unzip();
-    for ((survivor, stored_history), history) in
-        survivors.iter_mut().zip(&stored_histories).zip(histories::numbers(&stored_histories))
-    {
-        (survivor.history, survivor.shared_revision) =
-            (history, histories::shared_revision(stored_history, &stored_histories));
-    }
-    survivors.sort_by_key(|survivor| survivor.history);
-    Ok(survivors)
+    Ok(())
 }
 
+/// Like [`survivor`], with errors that name the directory.
+fn inspect(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHistory), Error> {
+    match survivor(dir, lock_timeout) {
+        // These name a file relative to the directory, or none.
+        Err(error @ (Error::Member(_) | Error::Damaged(_) | Error::NeedsSalvage { .. })) => {
+            Err(Error::Refused(format!("{}: {error}", dir.display())))
+        }
+        result => result,
+    }
+}
+
+/// Reads the position and the history of one data directory, of Quorate or of etcd.
 fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHistory), Error> {
     match Location::of(dir) {
         Location::Member(root) => {
             let (locked, recovered, defects) = read_logs(&root, lock_timeout)?;
             let view = locked.store.view();
+
             let (last_index, last_term) =
                 recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
             let survivor = Survivor {
@@ -94,6 +110,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHi
                 history: 1,
                 shared_revision: None,
             };
+
             let saved = saved::read(&OsDisk::new(&root).map_err(Error::file("open", &root))?);
             let lineage = view.lineage().clone().continuing(saved.as_ref());
             Ok((survivor, StoredHistory::new(&lineage, Some(view.roster()), Some(&recovered))))
@@ -104,6 +121,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHi
             let position = snapshot::position(&backup)?;
             let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
             let (identity, entries) = migration::entries_after(&disk, position.applied)?;
+
             let (last_index, last_term) =
                 entries.last().map_or((position.applied, position.term), |entry| (entry.index, entry.term));
             let survivor = Survivor {
@@ -117,6 +135,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHi
                 history: 1,
                 shared_revision: None,
             };
+
             // etcd 3.4 records no term. The members in the database of etcd 3.5 may be out of date.
             let lineage = match position.term {
                 Term(0) => Lineage::default(),

@@ -58,7 +58,9 @@ impl Refusal {
     /// An explanation for this member's log.
     fn reason(self, transport: &Transport, headers: &HeaderMap) -> String {
         let peer_header = |name| header(headers, name).filter(|value| !value.is_empty()).unwrap_or("unknown");
-        let (me, cluster) = (transport.identity.member_id.hex(), hex(transport.identity.cluster_id));
+        let me = transport.identity.member_id.hex();
+        let cluster = hex(transport.identity.cluster_id);
+
         match self {
             Refusal::Version => format!(
                 "incompatible versions: the peer has {} (minimum {}), this member has {} (minimum {})",
@@ -88,24 +90,9 @@ impl Refusal {
 
 /// Handles a peer's request for a stream, on which this member then sends messages to it.
 pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
-    let mut response =
-        check_cluster(transport, request).unwrap_or_else(|| match open_stream(transport, path, request.headers()) {
-            Ok(body) => {
-                let mut response = Response::new(Either::Right(Either::Left(body)));
-                let remotes = transport.remotes.load();
-                let others = remotes.members.keys().filter_map(|&id| Some((id, remotes.version_of(id)?)));
-                let own = Version::parse(version::SERVER).map(|version| (transport.identity.member_id, version));
-                set_versions(response.headers_mut(), others.chain(own));
-                set(response.headers_mut(), PROCESS_HEADER, &transport.process.to_string());
-                response
-            }
-            // A stop closes the streams before the port, and their peers connect again at once.
-            Err(Refusal::Unknown) if transport.remotes.load().is_stopped => {
-                text(StatusCode::SERVICE_UNAVAILABLE, "this member is stopping")
-            }
-            Err(refusal) => refused(transport, request, refusal),
-        });
+    let mut response = check_cluster(transport, request).unwrap_or_else(|| stream_reply(transport, path, request));
     set(response.headers_mut(), "x-server-version", version::SERVER);
+
     // A peer without an origin may be apart only because this member has missed its first start.
     let lacks_origin = |summary: HistorySummary| !summary.lineage.has_origin();
     if response.status() == StatusCode::PRECONDITION_FAILED
@@ -116,10 +103,32 @@ pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<I
     response
 }
 
+/// Opens the stream for a peer of this cluster, or tells it why that is refused.
+fn stream_reply(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
+    let body = match open_stream(transport, path, request.headers()) {
+        Ok(body) => body,
+        // A stop closes the streams before the port, and their peers connect again at once.
+        Err(Refusal::Unknown) if transport.remotes.load().is_stopped => {
+            return text(StatusCode::SERVICE_UNAVAILABLE, "this member is stopping");
+        }
+        Err(refusal) => return refused(transport, request, refusal),
+    };
+
+    let remotes = transport.remotes.load();
+    let others = remotes.members.keys().filter_map(|&id| Some((id, remotes.version_of(id)?)));
+    let own = Version::parse(version::SERVER).map(|version| (transport.identity.member_id, version));
+
+    let mut response: Reply = Response::new(Either::Right(Either::Left(body)));
+    set_versions(response.headers_mut(), others.chain(own));
+    set(response.headers_mut(), PROCESS_HEADER, &transport.process.to_string());
+    response
+}
+
 fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> Result<StreamBody, Refusal> {
     let (prefix, from) = path.rsplit_once('/').unwrap_or((path, ""));
     let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == prefix).ok_or(Refusal::Path)?;
     let from = u64::from_str_radix(from, 16).map(MemberId).map_err(|_| Refusal::Sender)?;
+
     if transport.local.is_removed(from) {
         return Err(Refusal::Removed);
     }
@@ -134,11 +143,17 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     if transport.strangers.excludes(from) {
         return Err(Refusal::History);
     }
+
     remote.set_lacks_auth(lacks_auth(headers));
     remote.set_version(header(headers, "x-server-version").and_then(Version::parse));
     let inbox = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
     remote.activate();
-    tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %from.hex(), "established TCP streaming connection with remote peer");
+    tracing::info!(
+        "stream-writer-type" = kind.title(),
+        "remote-peer-id" = %from.hex(),
+        "established TCP streaming connection with remote peer"
+    );
+
     let on_end = remote::on_stream_end(remote.clone(), transport.local.clone(), kind);
     let sent_bytes = remote.counters.sent_bytes.clone();
     Ok(StreamBody::new(kind, inbox, transport.timeouts.heartbeat(), sent_bytes, on_end))
@@ -150,30 +165,42 @@ fn has_diverged(transport: &Transport, from: MemberId) -> bool {
     if transport.member(from).is_some() || transport.local.is_removed(from) {
         return false;
     }
+
     let members = transport.local.members();
     let voters = members.iter().filter(|member| !member.is_learner).map(|member| MemberId(member.id));
     voters.eq([transport.identity.member_id]) && members.iter().all(|member| MemberId(member.id) != from)
 }
 
-/// Like [`check_cluster`], for a request with a message. Also records the URLs of an unknown sender so that messages can be
-/// sent to it.
+/// Like [`check_cluster`], for a request with a message. Also records the URLs of an unknown sender so that messages
+/// can be sent to it.
 pub(super) async fn admit(transport: &Arc<Transport>, request: &Request<Incoming>) -> Option<Reply> {
     if let Some(refusal) = check_cluster(transport, request) {
         return Some(refusal);
     }
+
     let from = sender(request.headers())?;
     links::add_unlisted(transport, from, peer_urls(request.headers()));
     first_start_check::note_request(transport, from, request.headers());
-    let is_heard = headers::summary(request.headers()).is_some()
-        || overdue::hears(transport, from, peer_urls(request.headers())).await;
-    (!is_heard).then(|| text(StatusCode::SERVICE_UNAVAILABLE, "this member has not seen the first start of the sender"))
+
+    // `check_cluster` has already compared the history of a sender that shows a summary.
+    if headers::summary(request.headers()).is_some() {
+        return None;
+    }
+    if overdue::hears(transport, from, peer_urls(request.headers())).await {
+        return None;
+    }
+    Some(text(StatusCode::SERVICE_UNAVAILABLE, "this member has not seen the first start of the sender"))
 }
 
 /// Like [`check_cluster`], and also refuses a removed member. After `--force-new-cluster`, removed members may still
 /// run as a cluster with the same id and other data.
 pub(super) fn check_member(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
     let is_removed = sender(request.headers()).is_some_and(|from| transport.local.is_removed(from));
-    check_cluster(transport, request).or_else(|| is_removed.then(|| refused(transport, request, Refusal::Removed)))
+    match check_cluster(transport, request) {
+        Some(refusal) => Some(refusal),
+        None if is_removed => Some(refused(transport, request, Refusal::Removed)),
+        None => None,
+    }
 }
 
 pub(super) fn sender(headers: &HeaderMap) -> Option<MemberId> {
@@ -186,6 +213,7 @@ fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<R
     if let Err(refusal) = compatible(transport, headers) {
         return Some(refused(transport, request, refusal));
     }
+
     let id = sender(headers)?;
     let (other, refusal) = match other_histories::of_sender(transport, headers) {
         Some(other) => (OtherHistory { id: id.0, ..other }, Refusal::History),
@@ -196,17 +224,25 @@ fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<R
         None => return None,
     };
     transport.strangers.record_caller(other.clone());
+
     // A member that returns after `--force-new-cluster` must learn of its removal, and exit. One of a cluster that has
     // begun anew has only the same id.
-    let is_stranger = |summary: HistorySummary| summary.lineage.has_other_origin(&transport.local.summary().lineage);
-    if transport.local.is_removed(id) && !headers::summary(headers).is_some_and(is_stranger) {
+    if transport.local.is_removed(id) && !has_other_origin(transport, headers) {
         return None;
     }
+
     let mut response = refused(transport, request, refusal);
     other_histories::tell(response.headers_mut(), &other);
     Some(response)
 }
 
+/// Whether the sender shows a history that began with another bootstrap or restore than this member's.
+fn has_other_origin(transport: &Transport, headers: &HeaderMap) -> bool {
+    let Some(summary) = headers::summary(headers) else { return false };
+    summary.lineage.has_other_origin(&transport.local.summary().lineage)
+}
+
+/// Checks the versions and the cluster id of the sender.
 fn compatible(transport: &Transport, headers: &HeaderMap) -> Result<(), Refusal> {
     // Members before 2.1 sent no versions.
     let read = |name| Version::parse(header(headers, name).unwrap_or("2.0.0"));
@@ -214,16 +250,19 @@ fn compatible(transport: &Transport, headers: &HeaderMap) -> Result<(), Refusal>
         (Some(server), Some(min_cluster)) if version::peers_compatible(server, min_cluster) => {}
         _ => return Err(Refusal::Version),
     }
+
     match transport.is_same_cluster(headers) {
         Some(true) => Ok(()),
         _ => Err(Refusal::Cluster),
     }
 }
 
+/// Makes the response for a refusal, and logs it at a limited rate.
 fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal) -> Reply {
     let headers = request.headers();
     let (status, message) = refusal.status_and_text();
     let from = header(headers, "x-server-from").unwrap_or("unknown");
+
     let kind = format!("{from} {refusal:?}");
     if let Some(suppressed) = transport.refusals.lock().due(&kind, Instant::now()) {
         let address = request
@@ -248,5 +287,6 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
             "refused a member at the peer port"
         );
     }
+
     text(status, message)
 }

@@ -6,12 +6,12 @@
 //! lacks entries which it once acknowledged.
 //!
 //! Raft messages from a peer are therefore dropped until the peer's member list has been fetched. If the list shows
-//! that this member has run, the member exits, and does so at every later start (`member/src/first_start.rs`). The check
-//! ends when there is a leader, because that leader has been checked. It must end before this member publishes its
-//! client URLs, since the lists then show that it has run.
+//! that this member has run, the member exits, and does so at every later start (`member/src/first_start.rs`). The
+//! check ends when there is a leader, because that leader has been checked. It must end before this member publishes
+//! its client URLs, since the lists then show that it has run.
 //!
-//! A member that was just restored makes the same check. etcd and older builds show no summary, and those that still run the
-//! old cluster would undo the restore, or append their entries to the backup.
+//! A member that was just restored makes the same check. etcd and older builds show no summary, and those that still
+//! run the old cluster would undo the restore, or append their entries to the backup.
 
 use super::remote::Remote;
 use super::transport::Transport;
@@ -29,11 +29,13 @@ pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
 /// Notes an admitted request. Its sender may have moved since the restore, which only its entries would tell.
 pub(super) fn note_request(transport: &Transport, from: MemberId, headers: &HeaderMap) {
     let filter = &transport.sender_filter;
-    if !filter.accepts(from) && filter.is_restore() && transport.member(from).is_some() {
-        match headers::summary(headers) {
-            Some(summary) => filter.record(from, transport.identity.member_id, &[], Some(&summary), false),
-            None => filter.announce(from, headers::peer_urls(headers)),
-        }
+    if filter.accepts(from) || !filter.is_restore() || transport.member(from).is_none() {
+        return;
+    }
+
+    match headers::summary(headers) {
+        Some(summary) => filter.record(from, transport.identity.member_id, &[], Some(&summary), false),
+        None => filter.announce(from, headers::peer_urls(headers)),
     }
 }
 
@@ -49,11 +51,16 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
         if !transport.sender_filter.is_enabled() {
             return;
         }
+
         let announced = transport.sender_filter.next_announced(remote.id);
-        let (me, is_announced) = (transport.identity.member_id, announced.is_some());
-        if let Some(url) = announced.or_else(|| remote.url()).filter(|_| !transport.sender_filter.accepts(remote.id)) {
+        let is_announced = announced.is_some();
+        let me = transport.identity.member_id;
+        if let Some(url) = announced.or_else(|| remote.url())
+            && !transport.sender_filter.accepts(remote.id)
+        {
             let read = tokio::time::timeout(transport.timeouts.dial, hashes::read_linearizably(&transport, &remote));
             let is_current = std::mem::take(&mut may_have_quorum) && !is_announced && read.await == Ok(true);
+
             match crate::membership::fetch_cluster(&transport.dialer, &url, transport.timeouts.dial).await {
                 // The check has ended meanwhile, so the list may already reflect the current run.
                 _ if transport.sender_filter.accepts(remote.id) => {}
@@ -64,6 +71,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                         // The summaries keep the two apart, so this member can wait until that peer is restored too.
                         cluster.members.clear();
                     }
+
                     transport.sender_filter.record(
                         remote.id,
                         me,
@@ -73,6 +81,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                     );
                     may_have_quorum = cluster.members.iter().any(|member| member.id == me)
                         && cluster.summary.as_ref().is_none_or(|summary| summary.has_leader);
+
                     if let Some(me) = cluster.has_run(me) {
                         return transport.local.has_run(&url, me.clone());
                     }
@@ -85,6 +94,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                 }
             }
         }
+
         let pause = transport.timeouts.redial;
         drop(transport);
         tokio::time::sleep(pause).await;

@@ -17,20 +17,30 @@ use super::transport::Transport;
 pub(super) const MISMATCH: &str = "history mismatch";
 /// What that means for the operator.
 pub(super) const EXPLANATION: &str = "the two members have the same cluster id, but they serve separate data, and each \
-    may have writes that the other lacks. Delete neither: run `etcdctl doctor`, and see docs/guides/repair.md, \"Two histories\"";
+    may have writes that the other lacks. Delete neither: run `etcdctl doctor`, and see \
+    docs/guides/repair.md, \"Two histories\"";
 /// In a refusal: the last revision that both have, or 0. Only the member that is ahead may have the marks to find it.
 const SHARED_HEADER: &str = "x-quorate-shared-revision";
 
 /// All such peers, by id. A call in the name of a connected member does not count.
 pub(super) fn list(transport: &Transport) -> Vec<OtherHistory> {
-    let is_connected = |id| transport.member(id).is_some_and(|remote| remote.active_since().is_some());
+    let others = transport.strangers.list(|id| is_connected(transport, id));
     // A member that was just replaced has stopped calling, and its successor must not be mistaken for it.
-    let is_replaced = |other: &OtherHistory| {
-        let is_at_its_url = |remote: &Remote| remote.urls().iter().any(|url| other.peer_urls.contains(url));
-        transport.local.is_removed(MemberId(other.id))
-            && transport.remotes.load().members.values().any(|remote| is_at_its_url(remote) && is_connected(remote.id))
-    };
-    transport.strangers.list(is_connected).into_iter().filter(|other| !is_replaced(other)).collect()
+    others.into_iter().filter(|other| !is_replaced(transport, other)).collect()
+}
+
+fn is_connected(transport: &Transport, id: MemberId) -> bool {
+    transport.member(id).is_some_and(|remote| remote.active_since().is_some())
+}
+
+/// Whether `other` was removed, and a connected member is at one of its URLs.
+fn is_replaced(transport: &Transport, other: &OtherHistory) -> bool {
+    if !transport.local.is_removed(MemberId(other.id)) {
+        return false;
+    }
+
+    let is_at_its_url = |remote: &Remote| remote.urls().iter().any(|url| other.peer_urls.contains(url));
+    transport.remotes.load().members.values().any(|remote| is_at_its_url(remote) && is_connected(transport, remote.id))
 }
 
 /// The sender of these headers, if its summary is apart from this member's.
@@ -39,8 +49,10 @@ pub(super) fn of_sender(transport: &Transport, headers: &HeaderMap) -> Option<Ot
     let told = header(headers, SHARED_HEADER).and_then(|shared| shared.parse().ok());
     let shared_revision = match transport.summary().relation(&summary) {
         Relation::Apart { shared } => shared.or(told).unwrap_or(0),
+        // The sender may have seen a difference that this member cannot see.
         Relation::Same | Relation::Unknown => told?,
     };
+
     let HistorySummary { id, lineage, .. } = summary;
     let peer_urls = headers::peer_urls(headers);
     Some(OtherHistory { id: id.0, peer_urls, revision: lineage.revision, shared_revision, is_older: false })
@@ -57,15 +69,17 @@ pub(super) fn record_answer(transport: &Transport, remote: &Remote, url: &str, h
     if transport.is_same_cluster(headers) != Some(true) {
         return false;
     }
-    let other = of_sender(transport, headers);
-    let is_apart = other.is_some();
-    match other {
-        Some(other) => exclude(transport, remote, url, other),
-        None if headers::summary(headers).is_some() => transport.strangers.admit(remote.id),
-        // `overdue::check` decides.
-        None => {}
+
+    if let Some(other) = of_sender(transport, headers) {
+        exclude(transport, remote, url, other);
+        return true;
     }
-    is_apart
+
+    // `overdue::check` decides about a peer without a summary.
+    if headers::summary(headers).is_some() {
+        transport.strangers.admit(remote.id);
+    }
+    false
 }
 
 /// Stops all messages to and from the member at `url`, and reports it.

@@ -44,6 +44,7 @@ impl Strangers {
         self.change(|answered| answered.retain(|&id, _| is_member(id)));
     }
 
+    /// Changes `answered`, and keeps `has_answered` in step with it.
     fn change<T>(&self, change: impl FnOnce(&mut BTreeMap<MemberId, OtherHistory>) -> T) -> T {
         let mut answered = self.answered.lock();
         let result = change(&mut answered);
@@ -55,9 +56,12 @@ impl Strangers {
     pub fn record_caller(&self, other: OtherHistory) {
         let mut callers = self.callers.lock();
         callers.retain(|_, (_, at)| at.elapsed() < CALLER_LIFETIME);
+
+        // Anyone can call under any id, so a full record accepts no new ones.
         if callers.len() < CALLERS_MAX || callers.contains_key(&MemberId(other.id)) {
             callers.insert(MemberId(other.id), (other, Instant::now()));
         }
+
         self.called.notify_one();
     }
 
@@ -66,6 +70,7 @@ impl Strangers {
         let callers = self.callers.lock().clone().into_iter();
         let callers = callers.filter(|(id, (_, at))| at.elapsed() < CALLER_LIFETIME && !is_connected(*id));
         let mut all: BTreeMap<MemberId, OtherHistory> = callers.map(|(id, (other, _))| (id, other)).collect();
+
         all.extend(self.answered.lock().clone());
         all.into_values().collect()
     }

@@ -1,4 +1,5 @@
-//! Asks the members that have run in this history what this member has missed. `member::history::WitnessReports` says why.
+//! Asks the members that have run in this history what this member has missed. `member::history::WitnessReports` says
+//! why.
 
 use super::membership::{Cluster, FetchError, fetch_cluster};
 use super::transport::Transport;
@@ -28,10 +29,15 @@ pub(super) async fn ask(transport: &Transport) {
         }
         tokio::time::sleep_until(began + PAUSE).await;
     }
-    let (began, members) = (Instant::now(), transport.local.members());
+
+    let began = Instant::now();
+    let members = transport.local.members();
     let answered = join_all(members.iter().map(|member| hear(transport, member, &members))).await;
-    let voters = || members.iter().zip(&answered).filter(|(member, _)| !member.is_learner);
-    let has_quorum = 2 * voters().filter(|(_, has_answered)| **has_answered).count() > voters().count();
+
+    let voters = members.iter().filter(|member| !member.is_learner).count();
+    let heard =
+        members.iter().zip(&answered).filter(|(member, has_answered)| !member.is_learner && **has_answered).count();
+    let has_quorum = 2 * heard > voters;
     transport.has_quorum_of_witnesses.store(has_quorum, Ordering::Relaxed);
     *last = Some(began);
 }
@@ -45,13 +51,18 @@ async fn hear(transport: &Transport, member: &Member, members: &[Member]) -> boo
     if member.client_urls.is_empty() || transport.strangers.excludes(MemberId(member.id)) {
         return false;
     }
+
     let lists = join_all(member.peer_urls.iter().map(|url| fetch_own_cluster(transport, url))).await;
     let own = transport.local.summary();
     let is_known = |id| transport.local.is_removed(id) || members.iter().any(|member| MemberId(member.id) == id);
-    lists.iter().flatten().any(|list| {
-        transport.witness_reports.lock().record(&own, &list.members, list.summary.as_ref())
-            && list.members.iter().all(|listed| is_known(listed.id))
-    })
+
+    for list in lists.iter().flatten() {
+        let is_witness = transport.witness_reports.lock().record(&own, &list.members, list.summary.as_ref());
+        if is_witness && list.members.iter().all(|listed| is_known(listed.id)) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Begins a round in the background, unless one is in progress.
@@ -65,6 +76,9 @@ pub(super) fn ask_soon(transport: &Arc<Transport>) {
 /// Fetches the member list at `url`, if it is one of this cluster.
 pub(super) async fn fetch_own_cluster(transport: &Transport, url: &str) -> Result<Cluster, FetchError> {
     let cluster = fetch_cluster(&transport.dialer, url, transport.timeouts.dial).await?;
-    let is_same = cluster.id == transport.identity.cluster_id;
-    is_same.then_some(cluster).ok_or_else(|| FetchError::Invalid("it belongs to another cluster".to_owned()))
+    if cluster.id != transport.identity.cluster_id {
+        return Err(FetchError::Invalid("it belongs to another cluster".to_owned()));
+    }
+
+    Ok(cluster)
 }

@@ -25,13 +25,14 @@ impl AtStart {
 
     /// The present summary of the member.
     pub fn summary(&self, view: &View, status: &Status) -> HistorySummary {
-        let (id, has_leader) = (status.id, status.has_live_leader());
-        let mut summary = HistorySummary::new(id, self.lineage(view).clone(), view.roster());
-        summary.has_leader = has_leader;
+        let mut summary = HistorySummary::new(status.id, self.lineage(view).clone(), view.roster());
+        summary.has_leader = status.has_live_leader();
+        summary.is_confirmed = self.is_confirmed;
+
         // After a snapshot from etcd, the lineage has no origin and never gets an id.
         let is_restored = summary.lineage.is_restored() || (self.is_restore && summary.lineage.has_origin());
         summary.is_unused_restore = is_restored && !self.has_request && summary.lineage.id().is_none();
-        summary.is_confirmed = self.is_confirmed;
+
         summary
     }
 }

@@ -17,10 +17,13 @@ use store::Lineage;
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
 pub fn update(disk: &dyn Disk, written: &mut Option<Lineage>, lineage: &Lineage) -> Result<(), Fault> {
-    if lineage.applied > Index(0) && written.as_ref().is_none_or(|written| !written.has_marks_of(lineage)) {
-        files::replace(disk, LINEAGE, line(&lineage.to_string()).as_bytes())?;
-        *written = Some(lineage.clone());
+    let is_written = written.as_ref().is_some_and(|written| written.has_marks_of(lineage));
+    if lineage.applied == Index(0) || is_written {
+        return Ok(());
     }
+
+    files::replace(disk, LINEAGE, line(&lineage.to_string()).as_bytes())?;
+    *written = Some(lineage.clone());
     Ok(())
 }
 
@@ -28,7 +31,11 @@ pub fn update(disk: &dyn Disk, written: &mut Option<Lineage>, lineage: &Lineage)
 pub fn read(disk: &dyn Disk) -> Option<Lineage> {
     let bytes = files::read(disk, LINEAGE).ok()?;
     let (text, _) = str::from_utf8(&bytes).ok()?.split_once(' ')?;
-    text.parse().ok().filter(|_| line(text).as_bytes() == bytes)
+    if line(text).as_bytes() != bytes {
+        return None;
+    }
+
+    text.parse().ok()
 }
 
 /// The copy for a `store` that this log continues. A power loss can leave the store behind the copy.
@@ -41,7 +48,9 @@ pub(crate) fn read_for(disk: &dyn Disk, store: &Lineage, log: &[Entry]) -> Optio
 /// Drops the marks of the copy, before a snapshot without any replaces the store. They may not be those of the
 /// snapshot. Returns what remains.
 pub(crate) fn keep_origin(disk: &dyn Disk) -> Result<Option<Lineage>, Fault> {
-    let Some(origin) = read(disk).map(|saved| saved.shortened(0)) else { return Ok(None) };
+    let Some(saved) = read(disk) else { return Ok(None) };
+
+    let origin = saved.shortened(0);
     update(disk, &mut None, &origin)?;
     Ok(Some(origin))
 }
@@ -51,6 +60,7 @@ pub(crate) fn forget(disk: &dyn Disk) -> Result<(), Fault> {
     files::remove(disk, LINEAGE)
 }
 
+/// The contents of the file for the text of a lineage.
 fn line(text: &str) -> String {
     format!("{text} {:08x}\n", crc32c::crc32c(text.as_bytes()))
 }

@@ -1,7 +1,7 @@
 //! What the files of a stopped member prove about its history.
 //!
-//! The answer is that of the members' [`HistorySummary`]s. etcd and older builds keep no marks, so if the summaries do not decide, other
-//! facts that cannot hold within one history do.
+//! Two directories are compared by the [`HistorySummary`] of each. etcd and older builds keep no marks, so that may not
+//! decide. The directories are then apart if they show facts that cannot both hold within one history.
 
 use super::committed;
 use super::summary::HistorySummary;
@@ -25,44 +25,73 @@ pub struct StoredHistory {
 impl StoredHistory {
     /// `roster` must be that at the position of `store`. Damage can leave it and the write-ahead log unknown.
     pub fn new(store: &Lineage, roster: Option<&Roster>, log: Option<&Recovered>) -> StoredHistory {
-        let commit = |log: &Recovered| {
-            // After a snapshot, the log may still have entries that were never committed.
-            let is_applied = log.entries.iter().any(|entry| (entry.index, entry.term) == (store.applied, store.term));
-            log.hard_state.commit.max(if is_applied { store.applied } else { Index(0) })
+        let lineage = match log {
+            Some(log) if log.base.0 <= store.applied => committed(store, &log.entries, known_commit(store, log)),
+            // A log that begins after the store does not continue it.
+            _ => store.clone(),
         };
-        let extend = |lineage: &Lineage, log: &Recovered| committed(lineage, &log.entries, commit(log));
-        let continuing = log.filter(|log| log.base.0 <= store.applied);
-        let lineage = continuing.map_or_else(|| store.clone(), |log| extend(store, log));
         let id = log.map_or(MemberId::NONE, |log| log.identity.member_id);
+
         StoredHistory {
             summary: HistorySummary::new(id, lineage, roster.unwrap_or(&Roster::default())),
             applied: store.applied,
             revision: store.revision,
             roster: roster.cloned(),
-            logged: log.map(|log| extend(&Lineage::unmarked(log.base.0, log.base.1, Lineage::default().revision), log)),
+            logged: log.map(|log| logged_lineage(store, log)),
         }
     }
 
     /// Compares two directories with the same cluster id. The result is the same in both directions.
     pub fn relation(&self, other: &StoredHistory) -> Relation {
-        let logs = self.logged.as_ref().zip(other.logged.as_ref());
-        let logs_differ = logs.is_some_and(|(one, two)| matches!(one.relation(two), Relation::Apart { .. }));
-        match self.summary.relation(&other.summary) {
-            Relation::Unknown if logs_differ || self.has_more_than(other) || other.has_more_than(self) => {
-                Relation::Apart { shared: None }
-            }
-            relation => relation,
+        let relation = self.summary.relation(&other.summary);
+        if relation != Relation::Unknown {
+            return relation;
         }
+
+        if self.has_other_log_than(other) || self.has_more_than(other) || other.has_more_than(self) {
+            return Relation::Apart { shared: None };
+        }
+        Relation::Unknown
+    }
+
+    /// Whether the two write-ahead logs have committed different entries.
+    fn has_other_log_than(&self, other: &StoredHistory) -> bool {
+        let Some(own) = &self.logged else { return false };
+        let Some(others) = &other.logged else { return false };
+        own.is_apart_from(others)
     }
 
     /// Whether this store has something that `other` lacks, although that has applied at least as many entries.
     fn has_more_than(&self, other: &StoredHistory) -> bool {
-        let has_unseen_member = self.roster.as_ref().zip(other.roster.as_ref()).is_some_and(|(own, others)| {
-            let is_seen = |id| others.is_removed(id) || others.get(id).is_some_and(Member::has_run);
-            own.members().any(|member| member.has_run() && !is_seen(member.id))
-        });
-        (Index(1)..=other.applied).contains(&self.applied) && (self.revision > other.revision || has_unseen_member)
+        if self.applied == Index(0) || self.applied > other.applied {
+            return false;
+        }
+
+        self.revision > other.revision || self.has_member_unseen_by(other)
     }
+
+    /// Whether a member has run here that `other` has neither seen run nor removed.
+    fn has_member_unseen_by(&self, other: &StoredHistory) -> bool {
+        let Some(own) = &self.roster else { return false };
+        let Some(others) = &other.roster else { return false };
+
+        let is_seen = |id| others.is_removed(id) || others.get(id).is_some_and(Member::has_run);
+        own.members().any(|member| member.has_run() && !is_seen(member.id))
+    }
+}
+
+/// The index up to which the entries of `log` are known to be committed.
+fn known_commit(store: &Lineage, log: &Recovered) -> Index {
+    // After a snapshot, the log may still have entries that were never committed.
+    let is_applied = log.entries.iter().any(|entry| (entry.index, entry.term) == (store.applied, store.term));
+    if is_applied { log.hard_state.commit.max(store.applied) } else { log.hard_state.commit }
+}
+
+/// The marks of the committed entries of `log`, without those of the store.
+fn logged_lineage(store: &Lineage, log: &Recovered) -> Lineage {
+    let (index, term) = log.base;
+    let base = Lineage::unmarked(index, term, Lineage::default().revision);
+    committed(&base, &log.entries, known_commit(store, log))
 }
 
 #[cfg(test)]

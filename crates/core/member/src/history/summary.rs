@@ -20,10 +20,11 @@ pub struct HistorySummary {
     pub lineage: Lineage,
     /// Whether it knows a leader. [`HistorySummary::new`] does not set it.
     pub has_leader: bool,
-    /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`HistorySummary::new`] does not set it.
+    /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`HistorySummary::new`] does not
+    /// set it.
     pub is_confirmed: bool,
-    /// Whether it was restored, and has no [first request](super::first_request) yet. [`HistorySummary::new`] does not set it, and
-    /// the text omits it: by the time that a peer reads the text, this member may have run.
+    /// Whether it was restored, and has no [first request](super::first_request) yet. [`HistorySummary::new`] does not
+    /// set it, and the text omits it: by the time that a peer reads the text, this member may have run.
     pub is_unused_restore: bool,
     /// Whether it has served in this history.
     pub(super) has_run: bool,
@@ -35,45 +36,69 @@ impl HistorySummary {
     /// The summary of the member `id`, whose store has this roster.
     pub fn new(id: MemberId, lineage: Lineage, roster: &Roster) -> HistorySummary {
         let has_run = roster.get(id).is_some_and(Member::has_run);
-        // Only an initial member has a name before it has run.
-        let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
-        let awaited = awaited.filter(|_| has_run || lineage.is_restored()).map(|member| member.id).collect();
+
+        let mut awaited = Vec::new();
+        if has_run || lineage.is_restored() {
+            // Only an initial member has a name before it has run.
+            let members = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
+            awaited = members.map(|member| member.id).collect();
+        }
+
         HistorySummary { id, lineage, has_run, awaited, ..HistorySummary::default() }
     }
 
     /// Compares the histories of two members with the same cluster id.
     ///
-    /// A cluster that began before an upgrade or an import has no marks as early as those of a new one. An initial
-    /// member that has served, although the other side still waits for its first start, then counts as apart, unless
-    /// it waits for that side too. So does any member that has served without knowing an origin, if the other history is
-    /// [native](Lineage::is_native).
-    ///
-    /// A member that has bootstrapped is apart from a restored one. It has nothing to lose, but its log ends at the
-    /// index and term of the restore. Raft would append to it, and the member would serve without the backup.
-    ///
-    /// A member that was restored again is apart from those that have seen it run, even if their history began with the
-    /// same backup. They would undo the restore. Only its own summary shows that.
+    /// The lineages decide, with three exceptions. A member is also apart if it was restored again, if it has only
+    /// bootstrapped and the other was restored, or if the lineages cannot tell and it has run unexpectedly. Only its
+    /// own summary shows that a member was restored again, so the result can depend on the direction.
     pub fn relation(&self, other: &HistorySummary) -> Relation {
-        let surprises = |one: &HistorySummary, other: &HistorySummary| {
-            let is_current = one.has_run || one.lineage.is_fresh_restore();
-            let is_awaited = is_current && one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
-            let is_native = one.has_run && one.lineage.is_native();
-            (is_awaited || is_native) && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
-        };
-        let lacks_backup =
-            |one: &Lineage, other: &Lineage| one.is_blank() && one.applied > Index(0) && other.is_restored();
-        let lists_awaited = other.has_run || other.lineage.is_restored();
-        let is_restored_again = self.is_unused_restore && lists_awaited && !other.awaited.contains(&self.id);
-        if is_restored_again
-            || lacks_backup(&self.lineage, &other.lineage)
-            || lacks_backup(&other.lineage, &self.lineage)
-        {
+        if self.is_restored_again(other) {
             return Relation::Apart { shared: None };
         }
+        if self.lacks_backup_of(other) || other.lacks_backup_of(self) {
+            return Relation::Apart { shared: None };
+        }
+
         match self.lineage.relation(&other.lineage) {
-            Relation::Unknown if surprises(self, other) || surprises(other, self) => Relation::Apart { shared: None },
+            Relation::Unknown if self.rules_out_run_of(other) || other.rules_out_run_of(self) => {
+                Relation::Apart { shared: None }
+            }
             relation => relation,
         }
+    }
+
+    /// Whether this member was just restored, although `other` has seen it run. That peer would undo the restore, even
+    /// if its history began with the same backup.
+    fn is_restored_again(&self, other: &HistorySummary) -> bool {
+        // Any other summary has an empty list, whoever has run.
+        let lists_awaited = other.has_run || other.lineage.is_restored();
+        self.is_unused_restore && lists_awaited && !other.awaited.contains(&self.id)
+    }
+
+    /// Whether this member has only bootstrapped, and `other` was restored. It has nothing to lose, but its log ends at
+    /// the index and term of the restore. Raft would append to it, and the member would serve without the backup.
+    fn lacks_backup_of(&self, other: &HistorySummary) -> bool {
+        self.lineage.is_blank() && self.lineage.applied > Index(0) && other.lineage.is_restored()
+    }
+
+    /// Whether `other` has served without knowing an origin, and cannot have done so in this history.
+    ///
+    /// A cluster that began before an upgrade or an import has no marks as early as those of a new one, so the lineages
+    /// cannot tell the two apart.
+    fn rules_out_run_of(&self, other: &HistorySummary) -> bool {
+        if !self.lineage.has_origin() || other.lineage.has_origin() || !other.has_run {
+            return false;
+        }
+
+        // Every member that has run in a native history has known its origin.
+        if self.has_run && self.lineage.is_native() {
+            return true;
+        }
+
+        // Otherwise this member must still await the first start of `other`, and not be awaited by it in turn.
+        let is_current = self.has_run || self.lineage.is_fresh_restore();
+        is_current && self.awaited.contains(&other.id) && !other.awaited.contains(&self.id)
     }
 
     /// Whether this history awaits the initial member `id`, and only a minority of its `members`. If that one says that
@@ -82,8 +107,8 @@ impl HistorySummary {
         self.has_run && self.lineage.has_origin() && self.awaited.contains(&id) && 2 * self.awaited.len() < members
     }
 
-    /// Whether a peer that runs etcd or an older build, and is not among the `members`, can be a forgotten machine. In other
-    /// histories such peers come and go, so this member has more likely missed an addition.
+    /// Whether a peer that runs etcd or an older build, and is not among the `members`, can be a forgotten machine. In
+    /// other histories such peers come and go, so this member has more likely missed an addition.
     pub fn suspects_unlisted(&self, members: usize) -> bool {
         (self.has_run && self.lineage.is_native()) || self.awaited.iter().any(|&id| self.is_overdue(id, members))
     }
@@ -96,24 +121,30 @@ impl HistorySummary {
     /// Reads the text of a summary. Returns `None` if it is malformed.
     pub fn parse(text: &str) -> Option<HistorySummary> {
         let mut words = text.split(' ');
-        let id = |hex| u64::from_str_radix(hex, 16).ok().map(MemberId);
         Some(HistorySummary {
-            id: id(words.next()?)?,
+            id: parse_id(words.next()?)?,
             has_run: words.next()? == "1",
             has_leader: words.next()? == "1",
             is_confirmed: words.next()? == "1",
             is_unused_restore: false,
-            awaited: words.next()?.split('-').filter(|hex| !hex.is_empty()).map(id).collect::<Option<_>>()?,
+            awaited: words.next()?.split('-').filter(|hex| !hex.is_empty()).map(parse_id).collect::<Option<_>>()?,
             lineage: words.next()?.parse().ok()?,
         })
     }
 }
 
+fn parse_id(hex: &str) -> Option<MemberId> {
+    u64::from_str_radix(hex, 16).ok().map(MemberId)
+}
+
 impl fmt::Display for HistorySummary {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let awaited: Vec<String> = self.awaited.iter().map(|id| format!("{id:x}")).collect();
-        let [run, leader, confirmed] = [self.has_run, self.has_leader, self.is_confirmed].map(u8::from);
+        let run = u8::from(self.has_run);
+        let leader = u8::from(self.has_leader);
+        let confirmed = u8::from(self.is_confirmed);
         let lineage = self.lineage.shortened(SENT_MARKS);
+
         write!(out, "{:x} {run} {leader} {confirmed} -{} {lineage}", self.id, awaited.join("-"))
     }
 }

@@ -1,7 +1,8 @@
 //! A history that this member has begun may have replaced an older one, whose members were unreachable.
 //!
 //! The marker `member/unconfirmed` exists until that doubt ends, and holds the minutes that the member has run. A
-//! member that joins gets it if its peers have it. One that was restored, imported or created by an older build never does.
+//! member that joins gets it if its peers have it. One that was restored, imported or created by an older build never
+//! does.
 //!
 //! A history stops through the alarm CORRUPT for member 0. That is durable and reaches every member, also etcd's, and
 //! an operator who chooses this history disarms it.
@@ -30,8 +31,14 @@ pub fn record(disk: &dyn Disk, minutes: u64) -> Result<(), Fault> {
 /// # Errors
 /// If a disk operation fails.
 pub fn minutes(disk: &dyn Disk) -> Result<Option<u64>, Fault> {
-    let read = files::exists(disk, UNCONFIRMED)?.then(|| files::read(disk, UNCONFIRMED)).transpose()?;
-    Ok(read.map(|text| String::from_utf8_lossy(&text).trim().parse().unwrap_or(0)))
+    if !files::exists(disk, UNCONFIRMED)? {
+        return Ok(None);
+    }
+
+    let bytes = files::read(disk, UNCONFIRMED)?;
+    // A damaged marker still means that the history is unconfirmed.
+    let minutes = String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(0);
+    Ok(Some(minutes))
 }
 
 /// Removes the marker durably, if there is one.
@@ -46,14 +53,24 @@ pub fn confirm(disk: &dyn Disk) -> Result<(), Fault> {
 /// day, or it is stopped and an operator decides.
 pub fn is_settled(roster: &Roster, alarms: &Alarms, minutes: u64) -> bool {
     let is_stopped = alarms.list(AlarmKind::CORRUPT).iter().any(|alarm| alarm.member == UNKNOWN_MEMBER);
-    is_stopped || minutes >= MINUTES_MAX || (roster.members().len() > 1 && roster.members().all(Member::has_run))
+    let have_all_served = roster.members().len() > 1 && roster.members().all(Member::has_run);
+    is_stopped || have_all_served || minutes >= MINUTES_MAX
 }
 
 /// Whether the member list of a peer with this cluster's id shows an older history, in which a member has run in the
 /// place of `me`. This proves it only if `roster` is that of a linearizable read that began after the list arrived.
 pub fn is_superseding(roster: &Roster, me: MemberId, listed: &[Member]) -> bool {
-    let ran = || listed.iter().filter(|member| member.has_run());
-    let is_my_place = |member: &Member| member.id == me || roster.get(me).is_some_and(|me| member.is_at(&me.peer_urls));
-    let is_known = |id| roster.is_removed(id) || roster.get(id).is_some_and(Member::has_run);
-    ran().any(is_my_place) && ran().any(|member| member.id != me && !is_known(member.id))
+    let is_place_taken = listed.iter().any(|member| member.has_run() && is_in_place_of(roster, me, member));
+    let has_stranger = listed.iter().any(|member| member.has_run() && member.id != me && !is_known(roster, member.id));
+    is_place_taken && has_stranger
+}
+
+/// Whether `member` has the id of `me`, or is at its peer URLs.
+fn is_in_place_of(roster: &Roster, me: MemberId, member: &Member) -> bool {
+    member.id == me || roster.get(me).is_some_and(|own| member.is_at(&own.peer_urls))
+}
+
+/// Whether the member `id` has run in the history of `roster`, or was removed from it.
+fn is_known(roster: &Roster, id: MemberId) -> bool {
+    roster.is_removed(id) || roster.get(id).is_some_and(Member::has_run)
 }

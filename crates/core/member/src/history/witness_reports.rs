@@ -1,7 +1,8 @@
 //! What a member that lags has learned from the members of its history.
 //!
-//! A [`HistorySummary`] says who has not run in a history, and a peer that contradicts it counts as a stranger. But the member may
-//! only have missed that peer's first start. If the peer leads, nothing would ever bring the member up to date.
+//! A [`HistorySummary`] says who has not run in a history, and a peer that contradicts it counts as a stranger. But the
+//! member may only have missed that peer's first start. If the peer leads, nothing would ever bring the member up to
+//! date.
 
 use super::summary::HistorySummary;
 use crate::ids::MemberId;
@@ -19,16 +20,22 @@ pub struct WitnessReports {
 }
 
 impl WitnessReports {
-    /// Records the member list and the summary of a witness: a member that has run according to this member's own roster.
-    /// Returns false if it has another history.
+    /// Records the member list and the summary of a witness: a member that has run according to this member's own
+    /// roster. Returns false if it has another history.
     pub fn record(&mut self, own: &HistorySummary, listed: &[Member], summary: Option<&HistorySummary>) -> bool {
         if summary.is_some_and(|summary| matches!(own.relation(summary), Relation::Apart { .. })) {
             return false;
         }
+
         self.listed.extend(listed.iter().map(|member| member.id));
         self.ran.extend(listed.iter().filter(|member| member.has_run()).map(|member| member.id));
-        self.is_mixed |=
-            summary.is_some_and(|summary| own.lineage.is_ancestor_of(&summary.lineage) && !summary.lineage.is_native());
+
+        if let Some(summary) = summary
+            && own.lineage.is_ancestor_of(&summary.lineage)
+            && !summary.lineage.is_native()
+        {
+            self.is_mixed = true;
+        }
         true
     }
 

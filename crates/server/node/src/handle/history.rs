@@ -4,21 +4,14 @@ use super::Handle;
 use member::ids::MemberId;
 use proto::quoratepb::OtherHistory;
 use std::sync::atomic::Ordering;
-use store::roster::Member;
+use store::View;
 
 impl Handle {
     /// The peers with this cluster's id and another history.
     pub fn other_histories(&self) -> Vec<OtherHistory> {
         let view = self.view();
-        let is_known = |id| view.roster().is_removed(id) || view.roster().get(id).is_some_and(Member::has_run);
         let others = self.0.peers.other_histories().into_iter();
-        // A member that has never run in a restored history may have a later backup. An initial member that shows no
-        // revision runs etcd, and may have done so in this history.
-        let is_unproven = |other: &OtherHistory| other.revision == 0 && view.roster().get(MemberId(other.id)).is_some();
-        let is_older = |other: &OtherHistory| {
-            !view.lineage().is_restored() && !is_known(MemberId(other.id)) && !is_unproven(other)
-        };
-        others.map(|other| OtherHistory { is_older: is_older(&other), ..other }).collect()
+        others.map(|other| OtherHistory { is_older: is_older(&view, &other), ..other }).collect()
     }
 
     /// Whether this member's history is known to be confirmed. That is read after its first start.
@@ -28,5 +21,25 @@ impl Handle {
 
     pub(crate) fn set_confirmed(&self) {
         self.0.is_confirmed.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Whether the history of `other` is known to be older than the one in `view`.
+fn is_older(view: &View, other: &OtherHistory) -> bool {
+    // A member that has never run in a restored history may have a later backup.
+    if view.lineage().is_restored() {
+        return false;
+    }
+
+    let id = MemberId(other.id);
+    if view.roster().is_removed(id) {
+        return false;
+    }
+
+    match view.roster().get(id) {
+        Some(member) if member.has_run() => false,
+        // An initial member that shows no revision runs etcd, and may have done so in this history.
+        Some(_) => other.revision != 0,
+        None => true,
     }
 }

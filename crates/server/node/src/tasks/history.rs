@@ -10,6 +10,7 @@ use member::corruption::UNKNOWN_MEMBER;
 use member::history::unconfirmed;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+use store::roster::Member;
 
 /// How often the peers that may have an older history are asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -27,18 +28,23 @@ pub async fn confirm_history(handle: Handle, disk: OsDisk) {
     handle.set_confirmed();
 }
 
-/// `earlier` are the minutes of the earlier runs.
+/// Returns when the marker is to be removed. `earlier` are the minutes of the earlier runs.
 async fn until_settled(handle: &Handle, disk: &OsDisk, earlier: u64) {
-    let (started, mut recorded, mut changes) = (Instant::now(), earlier, handle.roster_changes());
+    let started = Instant::now();
+    let mut recorded = earlier;
+    let mut changes = handle.roster_changes();
+
     while !handle.is_stopping() {
         let minutes = earlier + started.elapsed().as_secs() / 60;
         if unconfirmed::is_settled(handle.view().roster(), handle.view().alarms(), minutes) {
             return;
         }
+
         if minutes >= recorded + RECORD_MINUTES {
             with_marker(disk, move |disk| unconfirmed::record(disk, minutes)).await;
             recorded = minutes;
         }
+
         let suspects = suspects(handle);
         let mut answers: FuturesUnordered<_> = suspects.iter().map(|url| older_peer(handle, url)).collect();
         while let Some(answer) = answers.next().await {
@@ -48,6 +54,7 @@ async fn until_settled(handle: &Handle, disk: &OsDisk, earlier: u64) {
                 return;
             }
         }
+
         let pause = if suspects.is_empty() { Duration::from_secs(60 * RECORD_MINUTES) } else { POLL_INTERVAL };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -55,18 +62,23 @@ async fn until_settled(handle: &Handle, disk: &OsDisk, earlier: u64) {
             Ok(()) = changes.changed() => {}
         }
     }
+
+    // A return would confirm the history only because the member stops.
     std::future::pending().await
 }
 
 /// The URLs of the members that have not run in this history, and of the peers that were refused.
 fn suspects(handle: &Handle) -> BTreeSet<String> {
-    let (view, me) = (handle.view(), handle.settings().member_id);
+    let view = handle.view();
+    let me = handle.settings().member_id;
+
     let awaited = view.roster().members().filter(|member| member.id != me && !member.has_run());
     let refused =
         handle.other_histories().into_iter().flat_map(|other| other.peer_urls.into_iter().take(CALLER_URLS_MAX));
     awaited.flat_map(|member| member.peer_urls.clone()).chain(refused).collect()
 }
 
+/// The member list at `url`, if the peer there answers with the id of this cluster.
 async fn fetch(handle: &Handle, url: &str) -> Option<peer::Cluster> {
     let fetched = peer::fetch_cluster(handle.peers().dialer(), url, handle.peers().dial_timeout()).await;
     fetched.ok().filter(|peer| peer.id == handle.settings().cluster_id)
@@ -75,12 +87,21 @@ async fn fetch(handle: &Handle, url: &str) -> Option<peer::Cluster> {
 /// Returns `url` if the peer there proves an older history.
 async fn older_peer<'a>(handle: &Handle, url: &'a str) -> Option<&'a str> {
     let listed = fetch(handle, url).await?.members;
-    let is_superseding = || unconfirmed::is_superseding(handle.view().roster(), handle.settings().member_id, &listed);
-    // The peer may only be ahead of this member.
-    (is_superseding() && handle.linearizable().await.is_ok() && is_superseding()).then_some(url)
+    if !is_superseding(handle, &listed) {
+        return None;
+    }
+
+    // The peer may only be ahead of this member, so the check is repeated with a current roster.
+    handle.linearizable().await.ok()?;
+    if is_superseding(handle, &listed) { Some(url) } else { None }
 }
 
-/// Asks the connected members.
+/// Whether the member list of a peer shows an older history, judged by this member's present roster.
+fn is_superseding(handle: &Handle, listed: &[Member]) -> bool {
+    unconfirmed::is_superseding(handle.view().roster(), handle.settings().member_id, listed)
+}
+
+/// Whether one of the connected members confirms this history.
 async fn is_confirmed_elsewhere(handle: &Handle) -> bool {
     let view = handle.view();
     let connected = view.roster().members().filter(|member| handle.peers().active_since(member.id).is_some());
@@ -95,6 +116,7 @@ async fn stop(handle: &Handle, url: &str) -> bool {
         advice = "delete no data: run `etcdctl doctor`, and see docs/guides/repair.md, \"Two histories\"",
         "this cluster began empty, but a peer has older data of it; raising the alarm CORRUPT to stop serving"
     );
+
     let raised = handle.propose(*alarm_request(UNKNOWN_MEMBER)).await;
     raised.inspect_err(|error| tracing::warn!(%error, "failed to raise the CORRUPT alarm; will retry")).is_ok()
 }

@@ -42,25 +42,36 @@ impl Contents {
     pub fn read(disk: &dyn Disk) -> Result<Contents, Fault> {
         let log = unless_foreign(Suffix::read(disk))?;
         let store = unless_foreign(Survey::of(disk, dirs::STORE).map_err(Fault::from))?;
+
         let is_known = log.is_some() && store.is_some();
         Ok(Contents { is_known, ..Contents::of(disk, &log.unwrap_or_default(), &store.unwrap_or_default()) })
     }
 
     pub(super) fn of(disk: &dyn Disk, log: &Suffix, store: &Survey) -> Contents {
-        let (commit, saved) = (log.reliable_commit(), history::saved::read(disk));
+        let commit = log.reliable_commit();
+        let saved = history::saved::read(disk);
+        let tail = log.lineage(log.last());
+
         let continued = if log.continues(store.applied) { commit } else { Index(0) };
         let both = history::committed(&store.lineage.clone().continuing(saved.as_ref()), &log.entries, continued);
-        let (earlier, tail) = (log.earlier.clone(), log.lineage(log.last()));
+
         // Damage may have removed the later entries from the log.
         let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(Term(0), |saved| saved.term));
         let known = saved.iter().chain([&store.lineage]).max_by_key(|known| (known.applied, known.has_origin()));
         let lacks_request = known.is_some_and(history::lacks_first_request) && !history::has_request(&log.entries);
         let is_unused_restore = lacks_request || history::begins_with_restore(log.base, last_term);
-        let progress =
-            Progress::read(disk).ok().flatten().filter(|it| log.identity.is_none_or(|own| own == it.identity));
-        let reached = progress.map(|Progress { applied: (index, term), .. }| Lineage::unmarked(index, term, 0));
-        let (store, log) = (store.clone(), log.lineage(commit));
-        Contents { store, log, earlier, tail, both, saved, reached, is_unused_restore, is_known: true }
+
+        Contents {
+            store: store.clone(),
+            log: log.lineage(commit),
+            earlier: log.earlier.clone(),
+            tail,
+            both,
+            saved,
+            reached: reached_position(disk, log),
+            is_unused_restore,
+            is_known: true,
+        }
     }
 
     /// The summaries that the member `id` would show: first for the whole, and then for each part of these files.
@@ -68,6 +79,7 @@ impl Contents {
         let parts = self.parts().map(|part| HistorySummary::new(id, part.clone(), &Roster::default()));
         let mut whole = HistorySummary::new(id, self.both.clone(), &self.store.roster);
         whole.is_unused_restore = self.is_unused_restore;
+
         [whole].into_iter().chain(parts).collect()
     }
 
@@ -79,13 +91,17 @@ impl Contents {
     /// Whether an image must not replace these files. That of a mere bootstrap is apart from nothing, and ends at the
     /// same position as a restore. That of a running cluster may undo a restore.
     pub(super) fn refuses(&self, image: &Lineage) -> bool {
-        // As between summaries. Unlike the other parts, these would show the origin if the member knew it.
+        if image.is_blank() || self.is_apart_from(image) {
+            return true;
+        }
+        if self.is_unused_restore && image.term > FOUNDING_TERM {
+            return true;
+        }
+
+        // A member without an origin is apart from a native history, as between summaries. Unlike the other parts,
+        // these would show the origin if the member knew it.
         let known = self.saved.as_ref().unwrap_or(&self.store.marked);
-        let is_stranger = known.applied > Index(0) && !known.has_origin() && image.is_native();
-        image.is_blank()
-            || is_stranger
-            || self.is_apart_from(image)
-            || (self.is_unused_restore && image.term > FOUNDING_TERM)
+        known.applied > Index(0) && !known.has_origin() && image.is_native()
     }
 
     /// Whether the two logs have different histories.
@@ -103,8 +119,8 @@ impl Contents {
         Proof { marked: self.store_marks().clone(), ends: vec![self.store.lineage.clone()] }
     }
 
-    /// The proof for a member that gives up its log. Its last entries may have been committed without its knowledge, and
-    /// then lost by the others in a rollback or a forced start.
+    /// The proof for a member that gives up its log. Its last entries may have been committed without its knowledge,
+    /// and then lost by the others in a rollback or a forced start.
     pub(super) fn proof_of_all(&self) -> Option<Proof> {
         let mut proof = self.proof_of_committed()?;
         proof.ends.push(self.tail.clone());
@@ -113,10 +129,21 @@ impl Contents {
 
     /// The proof for a repair in which a peer's image replaces entries. There is none if nothing can be compared.
     pub(super) fn proof_of_committed(&self) -> Option<Proof> {
-        let of_log = || self.log_parts().find(|part| part.has_marks()).unwrap_or(&self.log);
-        let marked = if self.store.lineage.is_blank() { of_log() } else { self.store_marks() };
-        let is_comparable = self.is_known && (marked.applied > Index(0) || self.store.damage.is_none());
-        is_comparable.then(|| Proof { marked: marked.clone(), ends: self.parts().cloned().collect() })
+        if !self.is_known {
+            return None;
+        }
+
+        let marked = if self.store.lineage.is_blank() {
+            self.log_parts().find(|part| part.has_marks()).unwrap_or(&self.log)
+        } else {
+            self.store_marks()
+        };
+        // A damaged store that shows no entries may still have had some.
+        if marked.applied == Index(0) && self.store.damage.is_some() {
+            return None;
+        }
+
+        Some(Proof { marked: marked.clone(), ends: self.parts().cloned().collect() })
     }
 
     fn parts(&self) -> impl Iterator<Item = &Lineage> {
@@ -135,6 +162,17 @@ impl Contents {
     fn store_marks(&self) -> &Lineage {
         if self.store.marked.has_marks() { &self.store.marked } else { &self.store.lineage }
     }
+}
+
+/// The position in `member/progress`, unless that is unreadable or has another identity than `log`.
+fn reached_position(disk: &dyn Disk, log: &Suffix) -> Option<Lineage> {
+    let progress = Progress::read(disk).ok().flatten()?;
+    if log.identity.is_some_and(|own| own != progress.identity) {
+        return None;
+    }
+
+    let (index, term) = progress.applied;
+    Some(Lineage::unmarked(index, term, 0))
 }
 
 fn unless_foreign<T>(read: Result<T, Fault>) -> Result<Option<T>, Fault> {

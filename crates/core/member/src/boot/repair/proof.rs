@@ -31,10 +31,16 @@ impl Proof {
     pub fn read(disk: &dyn Disk, archive: &Archive) -> Option<Proof> {
         let bytes = files::read(disk, &archive.record()).ok()?;
         let text = str::from_utf8(&bytes).ok()?;
+
         let (lines, sum) = text.split_at(text.trim_end().rfind('\n')? + 1);
-        let mut lineages = lines.lines().map(|line| line.parse().ok());
-        let proof = Proof { marked: lineages.next()??, ends: lineages.collect::<Option<_>>()? };
-        (sum == checksum(lines)).then_some(proof)
+        if sum != checksum(lines) {
+            return None;
+        }
+
+        let mut lineages = lines.lines();
+        let marked = lineages.next()?.parse::<Lineage>().ok()?;
+        let ends = lineages.map(|line| line.parse().ok()).collect::<Option<Vec<Lineage>>>()?;
+        Some(Proof { marked, ends })
     }
 }
 
