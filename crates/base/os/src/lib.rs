@@ -18,7 +18,7 @@ use linux as system;
 use portable as system;
 
 pub use heap::trim_heap_periodically;
-pub use names::{hosts, resolve};
+pub use names::{hosts, is_unknown_host, resolve};
 pub use system::{
     abstract_address, allocate, default_address, ignores_hangup, is_on_local_disk, is_open_elsewhere, is_routing_table,
     lock_memory, lower_thread_priority, may_exceed_lock_limit, memory_limit, open_files, path_of, prefetch,

@@ -6,6 +6,8 @@ use std::sync::Once;
 
 const HOSTS: &str = "/etc/hosts";
 const LOCALHOST: &str = "localhost";
+/// Parts of the C library's messages for a name without an address. The standard library does not pass on their codes.
+const NO_SUCH_HOST: [&str; 3] = ["not known", "No address associated", "does not resolve"];
 
 /// The addresses of `host:port`. Blocks until DNS has responded.
 ///
@@ -23,6 +25,12 @@ pub fn resolve(authority: &str) -> io::Result<Vec<SocketAddr>> {
         }
     }
     Ok(authority.to_socket_addrs()?.collect())
+}
+
+/// Whether [`resolve`] has failed because the name has no address, and not because DNS has failed.
+pub fn is_unknown_host(error: &io::Error) -> bool {
+    let message = error.to_string();
+    NO_SUCH_HOST.iter().any(|text| message.contains(text))
 }
 
 /// The addresses of a local name for which the C library would ask DNS. These are an unlisted `localhost` (RFC 6761),

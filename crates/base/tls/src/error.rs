@@ -57,6 +57,37 @@ pub fn is_mismatch(error: &(dyn Error + 'static)) -> bool {
     }
 }
 
+/// Which certificate has made a connection fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CertificateProblem {
+    /// This side cannot verify the remote certificate.
+    RemoteUnverified,
+    /// By the clock of the other side, the local certificate has expired or is not valid yet.
+    LocalExpired,
+    /// The other side reports that the local certificate is revoked.
+    LocalRevoked,
+    /// The other side has rejected the local certificate for another reason, or requires one.
+    LocalRejected,
+}
+
+impl CertificateProblem {
+    /// Classifies a text that contains a message of this module. The survey of a member keeps only the text of an
+    /// error, also when it is sent to another process. No other code may search these messages.
+    pub fn of_message(message: &str) -> Option<CertificateProblem> {
+        if message.contains("tls: failed to verify certificate") {
+            Some(CertificateProblem::RemoteUnverified)
+        } else if message.contains("remote error: tls: expired certificate") {
+            Some(CertificateProblem::LocalExpired)
+        } else if message.contains("remote error: tls: revoked certificate") {
+            Some(CertificateProblem::LocalRevoked)
+        } else if message.contains("remote error: tls:") && message.contains("certificate") {
+            Some(CertificateProblem::LocalRejected)
+        } else {
+            None
+        }
+    }
+}
+
 /// Replaces common rustls errors with actionable messages. Other errors are unchanged.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let message = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
@@ -138,6 +169,36 @@ fn describe_alert(alert: AlertDescription) -> Option<(&'static str, &'static str
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_message_of_an_alert_tells_the_certificate_problem() {
+        for (alert, problem) in [
+            (AlertDescription::CertificateExpired, Some(CertificateProblem::LocalExpired)),
+            (AlertDescription::CertificateRevoked, Some(CertificateProblem::LocalRevoked)),
+            (AlertDescription::CertificateRequired, Some(CertificateProblem::LocalRejected)),
+            (AlertDescription::CertificateUnknown, Some(CertificateProblem::LocalRejected)),
+            (AlertDescription::BadCertificate, Some(CertificateProblem::LocalRejected)),
+            (AlertDescription::UnsupportedCertificate, Some(CertificateProblem::LocalRejected)),
+            (AlertDescription::AccessDenied, Some(CertificateProblem::LocalRejected)),
+            (AlertDescription::UnknownCA, Some(CertificateProblem::LocalRejected)),
+            (AlertDescription::ProtocolVersion, None),
+            (AlertDescription::HandshakeFailure, None),
+            (AlertDescription::InternalError, None),
+        ] {
+            let message = explain(io::Error::other(rustls::Error::AlertReceived(alert))).to_string();
+            assert_eq!(CertificateProblem::of_message(&message), problem, "{message}");
+        }
+    }
+
+    #[test]
+    fn the_message_of_a_refusal_tells_the_certificate_problem() {
+        for refusal in
+            [Refusal::SelfSigned { certificate: "a".to_owned() }, Refusal::Policy { certificate: "a".to_owned() }]
+        {
+            let message = HandshakeError::Refused(refusal).to_string();
+            assert_eq!(CertificateProblem::of_message(&message), Some(CertificateProblem::RemoteUnverified));
+        }
+    }
 
     #[test]
     fn a_mismatch_is_found_by_its_type_within_other_errors() {

@@ -8,6 +8,7 @@ use cmdline::log;
 use jiff::Timestamp;
 use quorate_client::Trouble;
 use syntax::shell_word;
+use tls::CertificateProblem;
 
 use crate::folder;
 
@@ -44,8 +45,9 @@ fn renewal(file: &Path) -> String {
 
 /// Adds the cause to the last line if one of the `endpoints`, to which the certificate was presented, has refused it.
 pub fn explain_refusal(failure: &mut Failure, file: &str, endpoints: &[String], troubles: &[Trouble]) {
-    let has = |alert: &str| troubles.iter().any(|it| endpoints.contains(&it.endpoint) && it.reason.contains(alert));
-    let is_revoked = has("tls: revoked certificate");
+    let presented = troubles.iter().filter(|it| endpoints.contains(&it.endpoint));
+    let problems: Vec<_> = presented.filter_map(|it| CertificateProblem::of_message(&it.reason)).collect();
+    let is_revoked = problems.contains(&CertificateProblem::LocalRevoked);
     let problem = match folder::of(Path::new(file)) {
         Some(path) if is_revoked && !folder::is_admin(&path) => {
             "is revoked. Removing or replacing a client, or deleting its user, does that. Ask the operator for a new \
@@ -53,7 +55,7 @@ pub fn explain_refusal(failure: &mut Failure, file: &str, endpoints: &[String], 
         }
         _ if is_revoked => "is revoked. Ask the operator of the cluster for another one",
         // With other certificates, scripts may rely on etcd's last line.
-        Some(_) if has("tls: expired certificate") => "has expired, or is not valid yet",
+        Some(_) if problems.contains(&CertificateProblem::LocalExpired) => "has expired, or is not valid yet",
         _ => return,
     };
 

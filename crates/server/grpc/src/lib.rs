@@ -42,7 +42,7 @@ pub use connection::serve_connection;
 pub use limits::Limits;
 pub use metadata::{Agent, Metadata, TraceContext, token};
 pub use request_memory::total_unsent_bytes;
-pub use status::{Code, Status};
+pub use status::{Code, Effect, Status};
 pub use stream::{Inbound, Outbound};
 
 /// The body of a request or a response that is not gRPC.

@@ -72,11 +72,23 @@ impl Code {
     }
 }
 
+/// Whether a failed call may have changed something. It is not sent to the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Only the code tells.
+    ByCode,
+    /// The call has had no effect, whatever its code.
+    Impossible,
+    /// The call may still take effect, whatever its code.
+    Possible,
+}
+
 /// The error of a call: a code other than `Ok`, and a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     code: Code,
     message: Cow<'static, str>,
+    effect: Effect,
     pub(crate) is_unprocessed: bool,
     pub(crate) drains: bool,
 }
@@ -85,7 +97,12 @@ impl Status {
     /// Creates an error. Panics if `code` is `Code::Ok`.
     pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
         assert!(code != Code::Ok, "a status must have an error code");
-        Status { code, message: message.into(), is_unprocessed: false, drains: false }
+        Status { code, message: message.into(), effect: Effect::ByCode, is_unprocessed: false, drains: false }
+    }
+
+    /// States whether the call may have changed something.
+    pub fn with_effect(self, effect: Effect) -> Status {
+        Status { effect, ..self }
     }
 
     /// Sends REFUSED_STREAM in place of this status. gRPC libraries then repeat the call, so it must have had no effect.
@@ -111,6 +128,11 @@ impl Status {
     /// The code.
     pub fn code(&self) -> Code {
         self.code
+    }
+
+    /// Whether the call may have changed something.
+    pub fn effect(&self) -> Effect {
+        self.effect
     }
 
     /// The message, without percent-encoding.

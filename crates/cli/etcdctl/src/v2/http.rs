@@ -163,11 +163,10 @@ impl Endpoint {
     /// Errors of the operating system have Go's form.
     fn not_dialled(&self, error: ConnectError) -> Error {
         let dial = format!("dial {} {}", if self.is_unix() { "unix" } else { "tcp" }, self.authority);
-        let why = error.to_string();
-        match why.split_once(" (os error") {
-            _ if error.is_tls() => Error::Tls(format!("{dial}: {why}")),
-            Some((why, _)) => Error::Unreachable(format!("{dial}: connect: {}", why.to_lowercase())),
-            None => Error::Unreachable(format!("{dial}: {why}")),
+        match system_message(&error) {
+            _ if error.is_tls() => Error::Tls(format!("{dial}: {error}")),
+            Some(why) => Error::Unreachable(format!("{dial}: connect: {}", why.to_lowercase())),
+            None => Error::Unreachable(format!("{dial}: {error}")),
         }
     }
 
@@ -175,6 +174,17 @@ impl Endpoint {
         let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
         Error::Other(format!("{}: {error}{cause}", self.url))
     }
+}
+
+/// The message without its number, if the root cause is an error of the operating system.
+fn system_message(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+    let mut root = error;
+    while let Some(cause) = root.source() {
+        root = cause;
+    }
+
+    let code = root.downcast_ref::<std::io::Error>()?.raw_os_error()?;
+    Some(root.to_string().replace(&format!(" (os error {code})"), ""))
 }
 
 /// The output of `work`, unless the deadline passes first.

@@ -7,12 +7,15 @@ use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
 use super::cluster::{
-    Cluster, KEEP_DATA, STATUS, finding, is_new, rejection, rejection_at, replacement, tls_error, tls_error_at,
+    ADD_MEMBER, Cluster, KEEP_DATA, STATUS, finding, is_new, rejection, rejection_at, replacement, tls_error,
+    tls_error_at,
 };
+use super::identities::lost_host_advice;
 use super::successors::is_successor;
 use crate::rates::readings;
 use crate::words::{count, duration, grouped, list};
 use syntax::shell_word;
+use tls::CertificateProblem;
 
 /// A member lags if it has not applied an entry that was committed this long ago.
 const LAG_SECONDS_MIN: f64 = 0.5;
@@ -120,17 +123,18 @@ fn client_tls(member: &MemberSurvey) -> Option<&'static str> {
 
 /// The remedy if this error at a client port concerns a certificate.
 pub fn client_tls_advice(error: &str) -> Option<&'static str> {
-    if error.contains("tls: failed to verify certificate") {
-        Some("Correct the member's --cert-file and --key-file and restart it, or correct your --cacert")
-    } else if error.contains("remote error: tls: expired certificate") {
-        Some("By the member's clock, your certificate or one of its authorities has expired or is not valid yet")
-    } else if error.contains("remote error: tls: revoked certificate") {
-        Some("Your certificate is revoked, so you need another one")
-    } else if error.contains("remote error: tls:") && error.contains("certificate") {
-        Some("Correct your --cert and --key, or correct the member's --trusted-ca-file and restart it")
-    } else {
-        None
-    }
+    Some(match CertificateProblem::of_message(error)? {
+        CertificateProblem::RemoteUnverified => {
+            "Correct the member's --cert-file and --key-file and restart it, or correct your --cacert"
+        }
+        CertificateProblem::LocalExpired => {
+            "By the member's clock, your certificate or one of its authorities has expired or is not valid yet"
+        }
+        CertificateProblem::LocalRevoked => "Your certificate is revoked, so you need another one",
+        CertificateProblem::LocalRejected => {
+            "Correct your --cert and --key, or correct the member's --trusted-ca-file and restart it"
+        }
+    })
 }
 
 pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
@@ -160,8 +164,9 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
                 let keep_name = if shell_word(name) == *name { format!(" --name={name}") } else { String::new() };
                 let replace = format!(
                     "It has stopped, hangs, or is cut off. If its data is lost, run `{}{keep_name}`. {KEEP_DATA}. \
-                     First read its log, on its machine",
-                    replacement(member)
+                     {}First read its log, on its machine",
+                    replacement(member),
+                    lost_host_advice(cluster.members)
                 );
                 // A replacement needs a quorum, and the URLs from the member list.
                 let without_quorum =
@@ -244,10 +249,7 @@ pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
             let when = format!("when it has {started}caught up, unless it is meant to stay a learner");
             (format!("{RESUME} Otherwise promote {} {when}", it.name), promotion(it))
         }
-        None => (
-            format!("{RESUME} Otherwise remove a member, or add one while all voters run"),
-            "etcdctl member add NAME --learner --peer-urls URL".to_owned(),
-        ),
+        None => (format!("{RESUME} Otherwise remove a member, or add one while all voters run"), ADD_MEMBER.to_owned()),
     };
     vec![finding("even-size", Warning, "the number of voters is even".to_owned(), evidence, (&advice, &command))]
 }

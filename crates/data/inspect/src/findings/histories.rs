@@ -5,6 +5,7 @@ use proto::quoratepb::{Finding, MemberSurvey, Observation, OtherHistory};
 use syntax::shell_word;
 
 use super::cluster::{Cluster, finding, replacement};
+use super::identities::lost_host_advice;
 use crate::histories::{is_about, is_stopped, place};
 use crate::words::list;
 
@@ -173,11 +174,15 @@ fn keep(cluster: &Cluster<'_>, kept: &Side<'_>, lost: &Side<'_>) -> (String, Str
         false => is_listed(member),
     };
     let mut steps: Vec<String> = kept.observations().any(is_stopped).then(|| disarm.clone()).into_iter().collect();
-    steps.extend(lost.members.iter().filter(is_member).map(|member| kept.command(lost, &replacement(member))));
+    let replacements: Vec<String> =
+        lost.members.iter().filter(is_member).map(|member| kept.command(lost, &replacement(member))).collect();
+    // The last step is the command, so the advice quotes a replacement only if there are several.
+    let lost_host = if replacements.len() > 1 { lost_host_advice(cluster.members) } else { "" };
+    steps.extend(replacements);
     let doubt = if is_observed { String::new() } else { format!(". If the alarm CORRUPT is active, run `{disarm}`") };
     let Some(last) = steps.pop() else { return (format!("{stop}. On each such machine"), STOP.to_owned()) };
     let earlier: String = steps.iter().map(|step| format!("`{step}`, and after it ")).collect();
-    (format!("{stop}{doubt}. Then run {earlier}this"), last)
+    (format!("{stop}{doubt}. {lost_host}Then run {earlier}this"), last)
 }
 
 /// A machine that is not in the member list cannot stop the cluster.

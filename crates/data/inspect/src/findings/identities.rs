@@ -6,7 +6,7 @@ use proto::quoratepb::finding::Severity::{Critical, Note, Warning};
 use proto::quoratepb::{ClientCertificate, Finding, Identities, MemberSurvey, Observation};
 use syntax::shell_word;
 
-use super::cluster::{Cluster, finding};
+use super::cluster::{ADD_MEMBER, Cluster, finding};
 use super::machines::{CERTIFICATE_CRITICAL_SECONDS, CERTIFICATE_WARNING_SECONDS};
 use crate::words::{duration, list};
 
@@ -21,19 +21,26 @@ pub fn identities_of(member: &MemberSurvey) -> Option<&Identities> {
     member.observation.as_ref()?.identities.as_ref()
 }
 
-/// Adapts advice about members to a cluster of `etcdutl cluster init`, in which each host needs a folder.
+/// Whether the cluster comes from `etcdutl cluster init`, so that each host needs a folder.
+fn has_folders(members: &[MemberSurvey]) -> bool {
+    members.iter().filter_map(identities_of).any(|it| !it.host.is_empty())
+}
+
+/// Adapts the command that adds a member to a cluster with folders.
 pub(super) fn for_folders(members: &[MemberSurvey], mut finding: Finding) -> Finding {
-    if members.iter().filter_map(identities_of).any(|it| !it.host.is_empty()) {
-        if finding.command.contains(" member add NAME") {
-            "etcdutl cluster add-member NAME=HOST".clone_into(&mut finding.command);
-        } else if finding.advice.contains("member replace") {
-            // The first sentence has the cause, and the last one leads to the command.
-            let last = finding.advice.rfind(". ").map_or(0, |end| end + 2);
-            let hint = "A lost or stolen host needs `etcdutl cluster remove-member`, and then `add-member`. ";
-            finding.advice.insert_str(last, hint);
-        }
+    if finding.command == ADD_MEMBER && has_folders(members) {
+        "etcdutl cluster add-member NAME=HOST".clone_into(&mut finding.command);
     }
     finding
+}
+
+/// A sentence and a space for advice that quotes the replacement of a member. It is empty without folders.
+pub(super) fn lost_host_advice(members: &[MemberSurvey]) -> &'static str {
+    if has_folders(members) {
+        "A lost or stolen host needs `etcdutl cluster remove-member`, and then `add-member`. "
+    } else {
+        ""
+    }
 }
 
 /// Whether the client of `old` has evidently got the certificate `new`.

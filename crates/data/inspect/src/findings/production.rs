@@ -8,7 +8,7 @@ use proto::quoratepb::{Backups, Finding, MemberSurvey, Observation, Setup};
 use syntax::Url;
 
 use super::backups;
-use super::cluster::finding;
+use super::cluster::{ADD_MEMBER, finding};
 use super::identities;
 use crate::words::{count, duration, list};
 
@@ -224,7 +224,7 @@ fn compaction(members: &[Examined<'_>]) -> Option<Finding> {
 fn size(survey: &[MemberSurvey]) -> Option<Finding> {
     let voters = survey.iter().filter(|member| !member.is_learner).count();
     (voters < 3).then(|| {
-        let next = ("Add members until there are three", "etcdctl member add NAME --learner --peer-urls URL");
+        let next = ("Add members until there are three", ADD_MEMBER);
         let evidence = format!("it has {}", count(voters as u64, "voter"));
         finding("few-members", Warning, "the cluster survives no failure".to_owned(), evidence, next)
     })

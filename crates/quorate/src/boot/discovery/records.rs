@@ -4,11 +4,9 @@
 
 use config::{Config, InitialCluster};
 use std::collections::BTreeMap;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use syntax::{Url, url};
-
-/// Parts of the resolver's messages for a name without an address. The standard library does not pass on their codes.
-const NO_SUCH_HOST: [&str; 3] = ["not known", "No address associated", "does not resolve"];
 
 /// Looks up the records of `domain`. As in etcd, a record whose target has no address is skipped.
 pub async fn cluster(config: &Config, domain: &str, name: &str) -> Result<InitialCluster, String> {
@@ -23,20 +21,23 @@ pub async fn cluster(config: &Config, domain: &str, name: &str) -> Result<Initia
     let mut records = Vec::new();
     for endpoint in endpoints {
         let url = Url::parse(&endpoint.url)?;
-        match addresses(&url, &absolute(&url)).await {
+        match net::resolve(&absolute(&url)).await {
             Ok(addresses) => records.push((url, addresses)),
-            Err(error) if NO_SUCH_HOST.iter().any(|text| error.contains(text)) => {
+            Err(error) if os::is_unknown_host(&error) => {
+                let error = unresolved(&url, &error);
                 tracing::warn!(error, "failed to resolve during SRV discovery; the record is skipped");
             }
             // Without this record, the member would form a cluster of its own.
-            Err(error) => return Err(format!("{error}; start this member again when DNS answers")),
+            Err(error) => {
+                return Err(format!("{}; start this member again when DNS answers", unresolved(&url, &error)));
+            }
         }
     }
     let mut own = Vec::new();
     for advertised in &config.initial_advertise_peer_urls {
-        let addresses = addresses(advertised, advertised.authority())
+        let addresses = net::resolve(advertised.authority())
             .await
-            .map_err(|reason| format!("{reason} (--initial-advertise-peer-urls)"))?;
+            .map_err(|error| format!("{} (--initial-advertise-peer-urls)", unresolved(advertised, &error)))?;
         own.push(own_record(&config.name, advertised, &addresses, &records)?);
     }
     let cluster = group(&config.name, own, records.into_iter().map(|(url, _)| url));
@@ -56,9 +57,8 @@ fn absolute(url: &Url) -> String {
     format!("{}{}:{}", url.host(), if is_local { "" } else { "." }, url.port())
 }
 
-/// The addresses of a URL's `authority`.
-async fn addresses(url: &Url, authority: &str) -> Result<Vec<SocketAddr>, String> {
-    net::resolve(authority).await.map_err(|error| format!("cannot resolve {url}: {error}"))
+fn unresolved(url: &Url, error: &io::Error) -> String {
+    format!("cannot resolve {url}: {error}")
 }
 
 /// The one record of an advertised URL. Hosts may share an address, such as a virtual one, so an equal name counts

@@ -1,7 +1,7 @@
 //! Helpers for all services: decoding, proposing and converting errors.
 
 use bytes::Bytes;
-use grpc::{Code, Status};
+use grpc::{Code, Effect, Status};
 use node::{Error, Handle, Origin, Response, Unavailable};
 use prost::{DecodeError, Message};
 use proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
@@ -72,7 +72,16 @@ pub(super) fn status_of(error: &Error) -> Status {
         Cow::Borrowed(text) => text.to_owned(),
         Cow::Owned(text) => text,
     };
-    Status::new(Code::from_number(error.code()), message)
+    Status::new(Code::from_number(error.code()), message).with_effect(effect_of(error))
+}
+
+/// What the audit log cannot learn from the code of an error.
+fn effect_of(error: &Error) -> Effect {
+    match error {
+        Error::Unavailable(Unavailable::Unhealthy) => Effect::Impossible,
+        Error::Unavailable(reason) if reason.is_timeout() => Effect::Possible,
+        _ => Effect::ByCode,
+    }
 }
 
 /// Converts an error for the lock and election services. etcd builds them on its own client, which keeps the message
@@ -83,7 +92,7 @@ pub(super) fn without_code(error: &Error) -> Status {
         Error::Unavailable(Unavailable::Stopped | Unavailable::DiskFull | Unavailable::TimeoutStalled) => {
             status_of(error)
         }
-        _ => Status::new(Code::Unknown, error.message().into_owned()),
+        _ => Status::new(Code::Unknown, error.message().into_owned()).with_effect(effect_of(error)),
     }
 }
 

@@ -15,9 +15,9 @@ pub(super) use reads::{is_recorded_read, lease_keys, permitted};
 use crate::client::Client;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use grpc::{Code, Status};
+use grpc::{Code, Effect, Status};
 use node::access::{Access, Credentials};
-use node::{Error, Handle, Unavailable};
+use node::{Error, Handle};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::methods::{Method, path};
 use store::Reply;
@@ -87,16 +87,18 @@ pub(super) fn call<'a, T: Send + 'a>(
 }
 
 fn verdict(method: &Method, status: &Status) -> Verdict {
-    let (message, text_of) =
-        (status.message().to_owned(), |reason: Unavailable| Error::from(reason).message().into_owned());
-    let may_take_effect = match status.code() {
-        Code::Unavailable => message != text_of(Unavailable::Unhealthy),
-        Code::DeadlineExceeded | Code::Canceled => true,
-        // A part of a snapshot may have been sent.
-        Code::Internal | Code::Unknown if method.server_streaming => true,
-        // Locks replace the code. The messages of all timeouts begin alike.
-        _ => message.starts_with(&text_of(Unavailable::Timeout)),
+    let may_take_effect = match status.effect() {
+        Effect::Possible => true,
+        Effect::Impossible => false,
+        Effect::ByCode => match status.code() {
+            Code::Unavailable | Code::DeadlineExceeded | Code::Canceled => true,
+            // A part of a snapshot may have been sent.
+            Code::Internal | Code::Unknown => method.server_streaming,
+            _ => false,
+        },
     };
+
+    let message = status.message().to_owned();
     if may_take_effect { Verdict::Unknown(message) } else { Verdict::Refused(message) }
 }
 

@@ -118,8 +118,9 @@ async fn send_batch(
         if let Some(events) = response.long.take() {
             return Box::pin(watch_long::send(handle, flow, &watching.views, outbound, response, *events)).await;
         }
-        if response.canceled && !response.created {
-            audit_revocation(handle, &response);
+        // Hub gives a reason for cancelling a running watch only if that has lost its permission.
+        if response.canceled && !response.created && !response.cancel_reason.is_empty() {
+            audit_revocation(handle);
         }
         outbound.send(encode(&handle.header(response.revision), &response))?;
         let ended = Instant::now();
@@ -131,10 +132,9 @@ async fn send_batch(
 }
 
 /// Records a watch that has lost its permission.
-fn audit_revocation(handle: &Handle, cancellation: &Response) {
-    let denied = Refusal::PermissionDenied.message();
-    if let Some(entry) = audited::current(handle).filter(|_| cancellation.cancel_reason.ends_with(denied)) {
-        audited::refused(&entry, Operation::Authenticated, denied);
+fn audit_revocation(handle: &Handle) {
+    if let Some(entry) = audited::current(handle) {
+        audited::refused(&entry, Operation::Authenticated, Refusal::PermissionDenied.message());
     }
 }
 
