@@ -36,6 +36,8 @@ pub struct SegmentWriter {
     len: u64,
     chain: u32,
     synced: u64,
+    /// The length up to which the file is preallocated.
+    allocated: u64,
     /// Why nothing more may be written.
     broken: Option<&'static str>,
     /// Staged frames: the bytes of the segment from [`SegmentWriter::written`] on.
@@ -57,6 +59,7 @@ impl SegmentWriter {
             len: HEADER_BYTES,
             chain: header.chain_seed,
             synced: HEADER_BYTES,
+            allocated: 0,
             broken: None,
             staged: Vec::new(),
         })
@@ -88,6 +91,7 @@ impl SegmentWriter {
             len: tail.offset,
             chain: tail.chain,
             synced: tail.offset,
+            allocated: 0,
             broken: None,
             staged: Vec::new(),
         })
@@ -162,8 +166,9 @@ impl SegmentWriter {
     /// Preallocates `bytes` in total. Unused space is truncated by [`SegmentWriter::seal`] or on resume. If
     /// preallocation fails, the segment grows as it is written.
     pub fn allocate(&mut self, bytes: u64) {
+        self.allocated = bytes.min(SEGMENT_BYTES_MAX);
         // A full disk is reported by the first append that fails.
-        let _ = self.file.allocate(bytes.min(SEGMENT_BYTES_MAX));
+        let _ = self.file.allocate(self.allocated);
     }
 
     /// Truncates preallocated space and syncs. After this, a successor may be created.
@@ -306,6 +311,10 @@ impl SegmentWriter {
     /// Removes the partial data of a failed write.
     fn roll_back(&self, start: u64) -> io::Result<()> {
         self.file.truncate(start)?;
+        if self.allocated > start {
+            // After a crash, a file without its preallocated end would look as if it had been cut.
+            let _ = self.file.allocate(self.allocated);
+        }
         self.file.sync()
     }
 
