@@ -11,6 +11,12 @@
 //!
 //! Hearing fewer voters is not enough. A leader that was not heard can still count this member's lost acknowledgement,
 //! together with later ones of those that were.
+//!
+//! One voter is enough if it was the last leader, and has run ever since. It has every entry of its term, and all that
+//! were committed before. A later leader would have needed the vote of any quorum, so a quorum that has not left that
+//! term shows that there was none. The exception is this member's own vote, if that is what it has lost. It has then
+//! acknowledged nothing since, so that leader has committed nothing. But its entries must never prevail over those of
+//! the next leader, so that one skips all terms in which the vote may have been.
 
 use bytes::Bytes;
 
@@ -21,14 +27,28 @@ use crate::{Index, MemberId, Message, MessageKind, Raft, Term};
 /// The context of the requests of a member in doubt, and of the responses that carry the end of a log. etcd ignores it.
 pub(crate) const INQUIRY: &[u8] = b"QuorateInquiry";
 
+/// How far a lost vote can be beyond the last leader's term. Each step is a campaign of which that leader has not
+/// heard, so this many take at least eleven days with the default election timeout.
+const SKIPPED_TERMS: u64 = 1_000_000;
+
+fn last_skipped(leader: &Heard) -> Term {
+    Term(leader.first_term.0.saturating_add(SKIPPED_TERMS))
+}
+
 impl Raft {
     /// Declares that the log may have lost its end. Call it before any input. `committed` is the index and term of an
     /// entry that is known to be committed, or zeros.
     ///
     /// The member waits for `ticks`, which count only while it has no leader and after a quorum has answered.
     pub fn doubt_tail(&mut self, (index, term): (Index, Term), ticks: u32) {
-        let (doubt, last) = (Doubt::Waiting, self.tail.last_index());
-        self.inquiry = Inquiry { doubt, last, committed: (term, index), ticks_left: ticks, ..Inquiry::default() };
+        self.inquiry = Inquiry {
+            doubt: Doubt::Waiting,
+            last: self.tail.last_index(),
+            first_term: self.term,
+            committed: (term, index),
+            ticks_left: ticks,
+            ..Inquiry::default()
+        };
     }
 
     /// The state of the doubt that [`Raft::doubt_tail`] has declared.
@@ -36,11 +56,53 @@ impl Raft {
         self.inquiry.doubt
     }
 
+    /// The rest of the wait that [`Raft::doubt_tail`] has declared.
+    pub fn doubt_ticks_left(&self) -> u32 {
+        self.inquiry.ticks_left
+    }
+
     /// Whether the doubt allows this member to help `candidate`, whose log has this `end`, to lead `term`.
     pub(crate) fn may_elect(&self, candidate: MemberId, term: Term, end: (Term, Index)) -> bool {
-        let is_behind = |heard: &Heard| heard.first_term < term && heard.end <= end;
-        self.inquiry.doubt != Doubt::Waiting
-            || end >= self.inquiry.committed && self.all_voters_but(candidate, is_behind)
+        if self.inquiry.doubt != Doubt::Waiting {
+            return true;
+        }
+        if end < self.inquiry.committed {
+            return false;
+        }
+
+        self.all_voters_but(candidate, |heard| heard.first_term < term && heard.end <= end)
+            || self.last_leader().is_some_and(|(_, heard)| last_skipped(&heard) < term && heard.end <= end)
+    }
+
+    /// The voter that provably was the last leader, and has run since.
+    fn last_leader(&self) -> Option<(MemberId, Heard)> {
+        let (&leader, &heard) = self.inquiry.voters.iter().find(|(_, heard)| heard.led == Some(heard.first_term))?;
+        if heard.end.0 != heard.first_term || self.tail.has_change(self.applied, self.commit) {
+            return None;
+        }
+
+        let first_term = |id| match id == self.config.id {
+            true => Some(self.inquiry.first_term),
+            false => self.inquiry.voters.get(&id).map(|heard| heard.first_term),
+        };
+        let has_stayed = |id| first_term(id).map(|term| term <= heard.first_term);
+        let is_last = has_stayed(self.config.id) == Some(true) && self.voters.tally(has_stayed) == Tally::Won;
+        is_last.then_some((leader, heard))
+    }
+
+    /// Moves this member and the last leader into the last skipped term. That leader would otherwise learn of it only
+    /// after a failed campaign.
+    fn skip_terms(&mut self) {
+        let Some((leader, heard)) = self.last_leader() else { return };
+        if self.term >= last_skipped(&heard) || self.hears_leader() || self.all_voters_but(MemberId::NONE, |_| true) {
+            return;
+        }
+
+        self.become_follower(last_skipped(&heard), MemberId::NONE);
+        let mut refusal = Message::new(MessageKind::PreVoteResp, leader);
+        refusal.term = self.term;
+        refusal.reject = true;
+        self.send(refusal);
     }
 
     fn all_voters_but(&self, candidate: MemberId, holds: impl Fn(&Heard) -> bool) -> bool {
@@ -59,6 +121,7 @@ impl Raft {
         if self.voters.is_voter(message.from) || self.inquiry.contacts.is_empty() {
             self.inquiry.contacts.insert(message.from);
         }
+
         let term = match message.kind {
             PreVote => Some(message.term.previous()),
             // The response carries its sender's own term in `commit`. See `describe_log`.
@@ -67,7 +130,12 @@ impl Raft {
         };
         if let Some(term) = term.filter(|_| self.voters.is_voter(message.from)) {
             let end = (message.log_term, message.index);
-            self.inquiry.voters.entry(message.from).or_insert(Heard { first_term: term, end }).end = end;
+            let heard = self.inquiry.voters.entry(message.from).or_insert(Heard { first_term: term, end, led: None });
+            heard.end = end;
+            if message.kind == PreVoteResp {
+                heard.led = Some(Term(message.reject_hint.0)).filter(|led| *led != Term(0));
+            }
+
             if term > self.term && !self.hears_leader() {
                 // This member could otherwise never campaign in a term that is late enough.
                 self.become_follower(term, MemberId::NONE);
@@ -76,16 +144,21 @@ impl Raft {
         self.abandon_if_due();
     }
 
-    /// Adds this member's term and the end of its log to the response to an inquiry.
+    /// Adds to the response to an inquiry this member's term, the end of its log, and the last term that it has led in
+    /// this run. Older builds leave the last at 0.
     pub(crate) fn describe_log(&self, response: &mut Message) {
         (response.log_term, response.index) = self.log_end();
-        (response.commit, response.context) = (Index(self.term.0), Bytes::from_static(INQUIRY));
+        response.commit = Index(self.term.0);
+        response.reject_hint = Index(self.last_led.unwrap_or_default().0);
+        response.context = Bytes::from_static(INQUIRY);
     }
 
     pub(crate) fn tick_doubt(&mut self) {
         if self.inquiry.doubt != Doubt::Waiting || self.hears_leader() {
             return;
         }
+
+        self.skip_terms();
         if matches!(self.state, State::Follower { .. }) {
             self.send_vote_requests(MessageKind::PreVote, self.term.next(), Bytes::from_static(INQUIRY));
         }

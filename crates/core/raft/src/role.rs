@@ -76,6 +76,8 @@ pub(crate) struct Inquiry {
     pub(crate) doubt: Doubt,
     /// The last index at the start.
     pub(crate) last: Index,
+    /// The term at the start.
+    pub(crate) first_term: Term,
     /// The term and index of an entry that is known to be committed.
     pub(crate) committed: (Term, Index),
     pub(crate) voters: BTreeMap<MemberId, Heard>,
@@ -90,6 +92,8 @@ pub(crate) struct Heard {
     pub(crate) first_term: Term,
     /// The term and index of its last entry.
     pub(crate) end: (Term, Index),
+    /// The last term that it has led since its own start, if it has told that.
+    pub(crate) led: Option<Term>,
 }
 
 /// The state of a leader.

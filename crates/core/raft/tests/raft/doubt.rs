@@ -139,3 +139,55 @@ fn a_member_in_doubt_does_not_repeat_a_vote_that_it_may_have_lost() {
     assert!(!is_granted(MessageKind::Vote, 3, 2), "member 2 may have led this term");
     assert!(is_granted(MessageKind::Vote, 3, 3));
 }
+
+/// Member 1 has led and stepped down, because the last member is dead, and member 2 was down. That one returns in
+/// doubt.
+fn after_power_loss_of_follower(size: u64, before_return: impl FnOnce(&mut Cluster)) -> Cluster {
+    let mut cluster = Cluster::new(size);
+    cluster.elect(1);
+    (size / 2 + 2..=size).for_each(|id| cluster.isolate(id));
+    cluster.propose(1, "kept").unwrap();
+    cluster.settle();
+
+    cluster.isolate(2);
+    cluster.propose(1, "unacknowledged").unwrap();
+    cluster.run(40);
+    assert_eq!(cluster.leader(), None);
+    before_return(&mut cluster);
+
+    cluster.crash(2, 0, Index(0));
+    cluster.on(2, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
+    cluster.heal();
+    (size / 2 + 2..=size).for_each(|id| cluster.isolate(id));
+    cluster
+}
+
+#[test]
+fn the_last_leader_is_elected_at_once_if_it_has_run_all_along() {
+    for size in [3, 5] {
+        let mut cluster = after_power_loss_of_follower(size, |_| {});
+        let led = cluster.status(1).term;
+
+        cluster.run(60);
+        assert!(cluster.leader().is_some(), "{size} members");
+        assert!(cluster.status(1).term.0 > led.0 + 1_000_000, "member 2 may have voted in any term that follows");
+        assert_eq!(cluster.member(2).raft.doubt(), Doubt::Settled);
+        assert_eq!(cluster.commands(2), ["kept", "unacknowledged"]);
+    }
+}
+
+#[test]
+fn the_last_leader_proves_nothing_after_its_restart_or_a_later_term() {
+    let restart: fn(&mut Cluster) = |cluster| cluster.crash(1, 0, Index(0));
+    let later_term_of_2: fn(&mut Cluster) = |cluster| cluster.member(2).disk.hard_state.term = Term(9);
+    let later_term_of_3: fn(&mut Cluster) = |cluster| {
+        cluster.member(3).disk.hard_state.term = Term(9);
+        cluster.crash(3, 0, Index(0));
+    };
+
+    for (size, change) in [(3, restart), (3, later_term_of_2), (5, later_term_of_3)] {
+        let mut cluster = after_power_loss_of_follower(size, change);
+        cluster.run(100);
+        assert_eq!((cluster.member(2).raft.doubt(), cluster.leader()), (Doubt::Waiting, None), "{size} members");
+    }
+}
