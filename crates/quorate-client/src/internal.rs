@@ -68,6 +68,11 @@ impl Client {
         self.page("/metrics").await
     }
 
+    /// Like [`Client::metrics_page`], but a member that [waits](Page::is_waiting) is no error.
+    pub async fn metrics_or_wait(&self) -> Result<Page> {
+        self.page_or_wait("/metrics").await
+    }
+
     /// Fetches `/members` from an endpoint that is a peer URL.
     pub async fn members_page(&self) -> Result<String> {
         Ok(self.page("/members").await?.text)

@@ -1,56 +1,56 @@
 //! Turns the flags and the data directory into a member that is ready to run.
 //!
-//! [`plan()`] determines the member's identity, and writes only if that has changed. [`boot()`] then opens or creates
-//! the data. If either finds damage, [`repair()`] follows.
+//! `member::start` decides. [`Starter`] carries its steps out until there is a plan, and [`boot()`] then opens or
+//! creates the data. If that finds damage, the starter continues.
 
-mod accepted_members;
 mod data_dir;
 mod discovery;
 mod errors;
-mod forced;
-mod identity;
+mod flags;
 mod ignored;
 mod import;
 pub mod initial_restore;
 mod learners;
-mod old_etcd;
+mod local;
 mod peer_ports;
-mod plan;
 mod refusals;
 mod rejoin;
 mod repair;
 mod repair_log;
-mod restored;
+mod running;
+mod starter;
+mod survey;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tuning;
 pub mod v2_keys;
+mod waiting;
 mod wal_dir;
 mod wal_path;
 mod writable;
 
-pub use accepted_members::accepted_members;
 pub use discovery::{Discovered, discover};
-pub use errors::{lost_data, refused, undone_restore, unreadable};
-pub use identity::{pending_discovery, plan};
-pub use plan::Plan;
-pub use refusals::{check_directory, remember_run};
-pub use rejoin::{check_replaced, until_listed_elsewhere};
-pub use repair::repair;
+pub use errors::{lost_data, undone_restore, unreadable};
+pub use local::{check_directory, pending_discovery, remember_run};
+pub use refusals::behind_archive;
 pub use repair_log::audited;
-pub use restored::use_restore;
+pub use running::{check_replaced, until_listed_elsewhere, use_restore};
+pub use starter::Starter;
+pub use survey::Surveyor;
 
 use crate::StartError;
 use config::Config;
 use disk::{DirectoryLock, OsDisk};
-use errors::unwritable;
+use errors::{refused, unopened, unwritable};
 use learners::warn_of_many_learners;
-use member::boot::{Opened, Start};
+use member::boot::{OpenError, Opened};
 use member::first_start;
 use member::ids::MemberId;
+use member::limits::LOG_SEGMENT_BYTES;
+use member::start::{Flags, Plan};
 use node::Settings;
-use refusals::resolve;
-use store::AcceptedMembers;
+use node::repairs::Repairs;
+use std::sync::Arc;
 use store::roster::Member;
 use tuning::{core_config, store_settings};
 
@@ -66,6 +66,8 @@ pub struct Booted {
     pub settings: Settings,
     /// Whether the data directory already contained this member.
     pub is_initialized: bool,
+    /// Whether it has the marker that [`use_restore`] removes.
+    pub is_restored: bool,
     /// Present if the first start is incomplete. The member may have lost its data while no peer was reachable to
     /// detect that.
     pub first_start: Option<first_start::Check>,
@@ -82,74 +84,73 @@ pub struct Locks {
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub fn boot(config: &Config, plan: Plan, accepted_members: AcceptedMembers, seed: u64) -> Result<Booted, StartError> {
+pub fn boot(config: &Config, flags: &Flags, plan: Plan, seed: u64) -> Result<Booted, StartError> {
+    let identity = plan.identity;
     writable::check_file_size_limit(config)?;
     let disk = data_dir::open(config)?;
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
-    let settings = crate::options::settings(config, plan.identity.member_id, plan.identity.cluster_id);
-    import::import(config, &disk, store_settings(config, plan.identity))?;
-    let role = if matches!(plan.start, Start::New(_)) { first_start::Role::Founder } else { first_start::Role::Joiner };
-    // A refused start must not leave the marker of a first one.
-    let joins = matches!(plan.start, member::boot::Start::Join);
-    member::boot::progress::check_logs_exist(&disk, plan.identity, joins)
-        .map_err(|fault| errors::lost_logs(config, fault))?;
-    let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk, role) };
-    let first_start =
-        marked.and_then(|()| first_start::check(&disk, plan.identity.member_id, config.strict_first_start));
-    let mut first_start = first_start.map_err(|fault| unwritable(config, fault))?;
-    if let Some(check) = first_start.as_mut().filter(|_| initial_restore::is_left_to_first(config)) {
-        check.expect_restore();
-    }
+
+    import::import(config, &disk, store_settings(config, identity))?;
+    let first_start = plan.prepare(&disk, flags).map_err(|error| match error {
+        OpenError::Fault(fault) => unwritable(config, fault),
+        lost => unopened(config, lost),
+    })?;
     if plan.is_initialized {
         writable::check_directories(config, &disk, first_start.is_some())?;
     }
-    let opened = member::boot::open(
-        &disk,
-        plan.identity,
-        plan.start,
-        core_config(config, plan.identity, settings.request_timeout, seed),
-        store::Settings { accepted_members, ..store_settings(config, plan.identity) },
-    )
-    .map_err(|fault| match &fault {
-        // Released programs match `Fault` exhaustively, so this case cannot have a variant or a field of its own.
-        member::Fault::Incomplete { what, .. } if what.contains(member::boot::dirs::PROGRESS) => {
-            errors::lost_logs(config, fault)
-        }
-        _ => unreadable(config, fault),
-    })?;
-    if opened.identity != plan.identity {
+
+    let settings = crate::options::settings(config, identity.member_id, identity.cluster_id);
+    let core = core_config(config, identity, settings.request_timeout, seed);
+    let store = store::Settings { accepted_members: plan.accepted_members, ..store_settings(config, identity) };
+    let opened = member::boot::try_open(&disk, identity, plan.start, core, store, LOG_SEGMENT_BYTES);
+    let opened = opened.map_err(|error| unopened(config, error))?;
+
+    // The directory was not locked between the decision and this step.
+    if opened.identity != identity {
         let data_dir = config.data_dir.display();
         let message = format!("data directory {data_dir} was claimed by another member while this one was starting");
         return Err(refused(config, message));
     }
-    if let Some(cause) = &opened.lost_log_end {
-        tracing::warn!(cause, "this member has lost entries that it had applied");
-    }
-    if let Some(cause) = &opened.possible_loss {
-        tracing::error!(cause, "acknowledged writes may be lost");
-        node::repairs::possible_loss(&disk, cause.clone());
-    }
-    if let Some(cause) = &opened.lost_store_end {
-        repair_log::record(config, repair_log::Kind::StoreFromLog, cause, None);
-    }
+
+    let repairs = Arc::new(report_losses(config, &disk, &opened));
     repair_log::kept_folders(&disk);
-    let settings = Settings { repairs: node::repairs::read(&disk), ..settings };
     warn_of_many_learners(config, opened.store.view().roster().members());
+
     data_dir::claim(config, &disk)?;
-    forced::record(config, &disk)?;
+    // This follows the effect of the flag, so that an interrupted start can be repeated.
+    member::boot::record_forced(&disk, flags.is_forced).map_err(|fault| unwritable(config, fault))?;
+
     Ok(Booted {
         lock,
         disk,
         opened,
-        settings,
+        settings: Settings { repairs, ..settings },
         is_initialized: plan.is_initialized,
+        is_restored: plan.is_restored,
         first_start,
         join_members: plan.join_members,
     })
 }
 
+/// Reports what the logs have lost, and returns the record of all repairs.
+fn report_losses(config: &Config, disk: &OsDisk, opened: &Opened) -> Repairs {
+    if let Some(cause) = &opened.lost_log_end {
+        tracing::warn!(cause, "this member has lost entries that it had applied");
+    }
+    if let Some(cause) = &opened.lost_store_end {
+        repair_log::record(config, repair_log::Kind::StoreFromLog, cause, None);
+    }
+
+    let repairs = Repairs::read(disk);
+    if let Some(cause) = &opened.possible_loss {
+        tracing::error!(cause, "acknowledged writes may be lost");
+        repairs.add_loss(disk, cause.clone());
+    }
+    repairs
+}
+
 /// Logs the flags that are ignored because they contradict the stored membership.
 pub fn log_ignored_flags(config: &Config, me: MemberId, known: &store::roster::Roster) {
     let members: Vec<&Member> = known.members().collect();
-    ignored::records(config, me, &members, &resolve).iter().for_each(telemetry::logging::emit);
+    ignored::records(config, me, &members, &flags::resolve).iter().for_each(telemetry::logging::emit);
 }

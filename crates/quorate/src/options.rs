@@ -14,8 +14,8 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         member_id,
         cluster_id,
         name: config.name.clone(),
-        repairs: Vec::new(),
-        possible_loss: Default::default(),
+        repairs: Default::default(),
+        kept: Default::default(),
         audit: None,
         restore_token: Some(config.initial_cluster_token.clone())
             .filter(|it| it.starts_with("restored-from-"))

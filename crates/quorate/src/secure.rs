@@ -44,6 +44,15 @@ impl TlsContext {
     /// # Errors
     /// If the flags are incomplete, or a file cannot be used.
     pub fn open(config: &Config, peer_name: Option<String>) -> Result<TlsContext, StartError> {
+        TlsContext::open_for(config, peer_name, &HTTP)
+    }
+
+    /// Like [`TlsContext::open`], with other `protocols` at the client and metrics ports.
+    pub(crate) fn open_for(
+        config: &Config,
+        peer_name: Option<String>,
+        protocols: &[&'static str],
+    ) -> Result<TlsContext, StartError> {
         let security = &config.security;
         let client_urls = || config.listen_client_urls.iter().chain(&config.listen_client_http_urls);
         let clients = client_urls().find(|url| url.is_secure());
@@ -70,14 +79,14 @@ impl TlsContext {
             let missing = format!(
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
             );
-            let secured = secured(&for_clients, &security.clients, &client_pair, missing, &HTTP[..])?;
+            let secured = secured(&for_clients, &security.clients, &client_pair, missing, protocols)?;
             Ok::<_, StartError>(TlsAcceptor { checks_address: false, ..secured })
         });
         let metrics = metrics.map(|url| {
             let missing = format!(
                 "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url ({url})"
             );
-            secured(&for_clients, &security.clients, &client_pair, missing, &HTTP[..])
+            secured(&for_clients, &security.clients, &client_pair, missing, protocols)
         });
         let peers = peers.map(|url| {
             let missing = format!(

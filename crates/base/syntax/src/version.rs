@@ -10,6 +10,12 @@ pub const SERVER: &str = "3.7.4";
 pub const MIN_CLUSTER: &str = "3.0.0";
 /// The oldest etcd that can be in one cluster with this server.
 pub const OLDEST_ETCD: Version = Version { major: 3, minor: 5, patch: 0 };
+/// The oldest release of each minor version that applies all entries as Quorate does (COMPAT.md).
+pub const REQUIRED_ETCD: [Version; 3] = [
+    Version { major: 3, minor: 5, patch: 33 },
+    Version { major: 3, minor: 6, patch: 14 },
+    Version { major: 3, minor: 7, patch: 1 },
+];
 /// As the target of `Downgrade` with the action `ENABLE`, this asks Quorate to raise the cluster version instead. etcd
 /// refuses it as a malformed version, and changes nothing.
 pub const FINISH_MIGRATION: &str = "finish-migration";
@@ -42,6 +48,12 @@ impl Version {
     /// The cluster version that goes with this server version: the patch is always 0.
     pub fn cluster(self) -> Version {
         Version { patch: 0, ..self }
+    }
+
+    /// The release to which etcd of this version must be upgraded, if it applies some entries differently from Quorate.
+    pub fn required_upgrade(self) -> Option<Version> {
+        let required = REQUIRED_ETCD.into_iter().find(|required| self.cluster() <= required.cluster())?;
+        (self < required).then_some(required)
     }
 }
 

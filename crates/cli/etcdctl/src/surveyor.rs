@@ -116,9 +116,10 @@ impl Surveyor {
             }
         }
         let Some(first) = answers.first() else {
-            let text = "no member answers at the endpoints. Name running members with --endpoints. A new member \
-                        serves clients only once it has a quorum; until then, name its --listen-metrics-urls. With \
-                        --strict-first-start it waits for all initial members, and its log names them";
+            let text = "no member answers at the endpoints. If a warning says what a member waits for, follow it. \
+                        Otherwise name running members with --endpoints. A new member serves clients only once it has \
+                        a quorum; until then, name its --listen-metrics-urls. With --strict-first-start it waits for \
+                        all initial members, and its log names them";
             let is_tls = troubles.iter().any(|it| inspect::client_tls_advice(&it.reason).is_some());
             let text = if is_tls { "no member answers at the endpoints. A certificate is refused" } else { text };
             return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });

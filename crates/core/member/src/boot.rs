@@ -7,6 +7,8 @@
 pub(crate) mod archive;
 mod before_snapshot;
 pub(crate) mod force_new;
+mod older_copy;
+mod open_error;
 pub mod progress;
 pub(crate) mod received;
 pub mod removal;
@@ -26,10 +28,11 @@ use raft::{
     Append, AppendMark, ChangeKind, ConfChange, ConfState, Entry, EntryKind, HardState, Restored, SnapshotMeta,
 };
 use received::{open_snapshot, read_sidecar, sweep_snapshots};
-use store::Store;
+use store::{Roster, Store};
 
 pub use crate::dirs;
 pub use before_snapshot::{Kept, Keys, keep_before_snapshot, record_keys};
+pub use open_error::OpenError;
 pub use received::{ReceivedSnapshots, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
 pub use repair::repair;
 pub use repaired_copy::RepairedCopy;
@@ -64,7 +67,7 @@ pub struct Opened {
     /// A description of acknowledged writes that this start may have lost, and that no peer will bring back.
     pub possible_loss: Option<String>,
     /// A description of the loss, if the log lacks entries that this member has applied. The start was forced, the
-    /// entries were not synced, or peers may have them.
+    /// entries were not synced or have changed no data, or peers may have them.
     pub lost_log_end: Option<String>,
     /// A description of the damage, if the revision log has lost an end that was durable. The write-ahead log has
     /// those entries, and they are applied again.
@@ -87,12 +90,29 @@ pub fn identity(disk: &dyn Disk) -> Result<Option<Identity>, Fault> {
 ///
 /// # Errors
 /// If a log is missing or cannot be read.
-pub fn roster(disk: &dyn Disk, settings: store::Settings) -> Result<store::roster::Roster, Fault> {
-    let (_, Recovered { mut entries, hard_state, .. }) = Log::open(disk, dirs::LOG, 0)?;
+pub fn roster(disk: &dyn Disk, settings: store::Settings) -> Result<Roster, Fault> {
+    Ok(rosters(disk, settings)?.committed)
+}
+
+/// The members according to the two logs.
+pub(crate) struct Rosters {
+    /// After the last entry that is known to be committed.
+    pub committed: Roster,
+    /// After all entries. A crash can lose the knowledge that they are committed too.
+    pub newest: Roster,
+}
+
+/// Like [`roster`], with the members after all entries.
+pub(crate) fn rosters(disk: &dyn Disk, settings: store::Settings) -> Result<Rosters, Fault> {
+    let (_, Recovered { entries, hard_state, .. }) = Log::open(disk, dirs::LOG, 0)?;
     let mut store = Store::open(disk, dirs::STORE, settings)?;
     force_new::foresee(&mut store, &entries);
-    entries.retain(|entry| entry.index <= hard_state.commit);
-    Ok(force_new::store_roster_after(&store, &entries))
+
+    let committed = &entries[..entries.partition_point(|entry| entry.index <= hard_state.commit)];
+    Ok(Rosters {
+        committed: force_new::store_roster_after(&store, committed),
+        newest: force_new::store_roster_after(&store, &entries),
+    })
 }
 
 /// Records whether the last start had `--force-new-cluster`.
@@ -138,96 +158,155 @@ pub fn open_sized(
     store: store::Settings,
     log_segment_bytes: u64,
 ) -> Result<Opened, Fault> {
+    Ok(try_open(disk, identity, start, core, store, log_segment_bytes)?)
+}
+
+/// Like [`open_sized`], with an error that tells lost logs from damaged ones.
+///
+/// # Errors
+/// As [`open`].
+pub fn try_open(
+    disk: &dyn Disk,
+    identity: Identity,
+    start: Start,
+    core: core::Config,
+    store: store::Settings,
+    log_segment_bytes: u64,
+) -> Result<Opened, OpenError> {
+    let is_forced = matches!(start, Start::ForceNewCluster);
+
     if files::exists(disk, dirs::SETTING_ASIDE)? {
         repair::set_aside(disk)?;
     }
     repair::check_complete(disk)?;
     repair::aside::sync_markers(disk)?;
-    let lost_logs = progress::check_logs_exist(disk, identity, matches!(start, Start::Join))?;
-    if !Log::exists(disk, dirs::LOG)? {
-        if !Store::exists(disk, dirs::STORE)? {
-            tail::forget(disk)?;
-            history::saved::forget(disk)?;
-        }
-        // Create the store first, because a log without a store is rejected below.
-        create_store(disk, &store)?;
-        rollback::clear(disk)?;
-        Log::create(disk, dirs::LOG, identity, log_segment_bytes)?;
-    } else if !Store::exists(disk, dirs::STORE)? {
-        let what = format!(
-            "there is a write-ahead log in {}, but no revision log in {}: put it back if it was moved",
-            dirs::LOG,
-            dirs::STORE
-        );
-        return Err(Fault::incomplete(dirs::STORE, what));
-    }
+
+    let mut lost_log_end = progress::check_logs_exist(disk, identity, matches!(start, Start::Join))?;
+    create_missing_logs(disk, identity, &store, log_segment_bytes)?;
+
+    // Both logs are checked before the write-ahead log is resumed. A refused start must keep a torn tail, which shows a
+    // salvage that the end of the log may be lost.
     let unopened = Log::read(disk, dirs::LOG)?;
-    let is_forced = matches!(start, Start::ForceNewCluster);
     if !is_forced {
         rollback::check(disk, &unopened.recovered)?;
-        repair::check_stop(disk, &unopened.recovered)?;
+        let recovered = &unopened.recovered;
+        lost_log_end = lost_log_end.or(older_copy::check(disk, recovered, || data_hash(disk, recovered, &store))?);
         tail::check(disk, &unopened.recovered, tail::OnlyVoter::IfRecorded)?;
     }
+
     let mut store = Store::open(disk, dirs::STORE, store)?;
     check(disk, &store, &unopened.recovered)?;
-    store
-        .continue_lineage(history::saved::read_for(disk, store.view().lineage(), &unopened.recovered.entries).as_ref());
+    let saved = history::saved::read_for(disk, store.view().lineage(), &unopened.recovered.entries);
+    store.continue_lineage(saved.as_ref());
     let lost_store_end = lost_store_end(disk, &store, &unopened)?;
+
     let roster = force_new::store_roster_after(&store, &unopened.recovered.entries);
     let is_only_voter = progress::is_only_voter(&roster, unopened.recovered.identity.member_id);
     let tail = tail::Tail::examine(disk, &unopened, is_only_voter, is_forced)?;
+
     tail.before_resume(disk)?;
-    // A refused start must keep a torn tail. It shows a salvage that the end of the log may be lost.
     let (mut log, mut recovered) = Log::resume(disk, dirs::LOG, unopened, log_segment_bytes)?;
     progress::raise_commit(disk, &mut recovered)?;
     let doubt = tail.after_resume(disk, &log)?;
+
     let is_cut = is_only_voter && tail.is_cut(&log)?;
     let mut possible_loss = is_cut.then(|| format!("{} was cut after index {}", dirs::LOG, recovered.end().0));
+
     if is_blank(&recovered)
         && let Start::New(changes) = start
     {
         bootstrap(&mut log, &mut recovered, changes)?;
     }
+
+    // A crash has interrupted the installation of a snapshot.
     if recovered.base.0 > store.applied().0 {
         possible_loss = keep_before_snapshot(disk, &store.view(), recovered.base.0)?.loss().or(possible_loss);
     }
     install_pending(disk, &mut store, &recovered)?;
     force_new::foresee(&mut store, &recovered.entries);
+
     if is_forced {
         repair::aside::keep_all(disk)?;
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
         history::unconfirmed::confirm(disk)?;
     }
+
+    // These records stop being true as soon as the member acknowledges anything.
     rollback::clear(disk)?;
-    [dirs::STOPPED, dirs::REJOINING].iter().try_for_each(|record| files::remove(disk, record))?;
+    files::remove(disk, dirs::STOPPED)?;
+    files::remove(disk, dirs::REJOINING)?;
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(disk, Index::MAX)?;
+
     let mut core = Core::new(core, restored(&store, &recovered));
-    if let Some(committed) = doubt {
-        core.doubt_tail(committed);
+    if let Some(doubt) = doubt {
+        core.doubt_tail(doubt.committed, doubt.waited);
     }
-    let has_request = history::has_request(&recovered.entries);
-    let is_restore = history::begins_with_restore(recovered.base.0, recovered.end().1);
-    let is_confirmed = !files::exists(disk, dirs::FIRST_START)? && !files::exists(disk, dirs::UNCONFIRMED)?;
-    let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
-    let unconfirmed = &entries[entries.partition_point(|entry| entry.index <= commit)..];
-    let has_unconfirmed_restriction = removal::is_possible(disk, identity.member_id, unconfirmed)?
-        || unconfirmed.iter().any(|entry| entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data));
-    let committed = history::committed(store.view().lineage(), &entries, commit);
-    repair::aside::prune(disk, &committed);
-    let lost_log_end = lost_logs.or(tail.loss);
+
+    let commit = core.status().commit;
+    let history = history_at_start(disk, &store, &recovered, commit)?;
+    let has_unconfirmed_restriction = has_unconfirmed_restriction(disk, &recovered, commit)?;
+    repair::aside::prune(disk, &history.committed);
+
     Ok(Opened {
         core,
         log,
         store,
-        identity,
-        history: history::AtStart { committed, has_request, is_restore, is_confirmed },
-        torn_tail,
+        identity: recovered.identity,
+        history,
+        torn_tail: recovered.torn_tail,
         possible_loss,
-        lost_log_end,
+        lost_log_end: lost_log_end.or(tail.loss),
         lost_store_end,
         has_unconfirmed_restriction,
     })
+}
+
+/// Creates both logs of a member that has none. Fails if only the revision log is missing.
+fn create_missing_logs(
+    disk: &dyn Disk,
+    identity: Identity,
+    settings: &store::Settings,
+    log_segment_bytes: u64,
+) -> Result<(), Fault> {
+    match (Log::exists(disk, dirs::LOG)?, Store::exists(disk, dirs::STORE)?) {
+        (true, true) => return Ok(()),
+        (true, false) => {
+            let what = format!(
+                "there is a write-ahead log in {}, but no revision log in {}: put it back if it was moved",
+                dirs::LOG,
+                dirs::STORE
+            );
+            return Err(Fault::incomplete(dirs::STORE, what));
+        }
+        (false, true) => {}
+        (false, false) => {
+            tail::forget(disk)?;
+            history::saved::forget(disk)?;
+        }
+    }
+
+    // The store comes first, because a log without a store is refused.
+    create_store(disk, settings)?;
+    rollback::clear(disk)?;
+    Log::create(disk, dirs::LOG, identity, log_segment_bytes).map(drop)
+}
+
+fn history_at_start(disk: &dyn Disk, store: &Store, log: &Recovered, commit: Index) -> Result<history::AtStart, Fault> {
+    Ok(history::AtStart {
+        committed: history::committed(store.view().lineage(), &log.entries, commit),
+        has_request: history::has_request(&log.entries),
+        is_restore: history::begins_with_restore(log.base.0, log.end().1),
+        is_confirmed: !files::exists(disk, dirs::FIRST_START)? && !files::exists(disk, dirs::UNCONFIRMED)?,
+    })
+}
+
+/// See [`Opened::has_unconfirmed_restriction`].
+fn has_unconfirmed_restriction(disk: &dyn Disk, log: &Recovered, commit: Index) -> Result<bool, Fault> {
+    let unconfirmed = &log.entries[log.entries.partition_point(|entry| entry.index <= commit)..];
+
+    Ok(removal::is_possible(disk, log.identity.member_id, unconfirmed)?
+        || unconfirmed.iter().any(|entry| entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)))
 }
 
 /// An orderly stop syncs the store, so a store that is torn or behind after one has lost durable data.
@@ -309,6 +388,18 @@ fn bootstrap(log: &mut Log, recovered: &mut Recovered, changes: Vec<Bytes>) -> R
     Ok(())
 }
 
+/// The hash of the data after all entries of `log`, which the only member is going to commit. Changes nothing.
+fn data_hash(disk: &dyn Disk, log: &Recovered, settings: &store::Settings) -> Result<u64, Fault> {
+    let overlay = disk::Overlay::new(disk);
+    let mut store = Store::open(&overlay, dirs::STORE, settings.clone())?;
+
+    check(&overlay, &store, log)?;
+    install_pending(&overlay, &mut store, log)?;
+    force_new::foresee(&mut store, &log.entries);
+    force_new::apply(&mut store, &log.entries)?;
+    Ok(store.view().data_hash())
+}
+
 /// Installs a snapshot that the log recorded but Store did not install before a crash.
 pub(crate) fn install_pending(disk: &dyn Disk, store: &mut Store, recovered: &Recovered) -> Result<(), Fault> {
     let (index, term) = recovered.base;
@@ -330,7 +421,9 @@ pub(crate) fn install_pending(disk: &dyn Disk, store: &mut Store, recovered: &Re
 
 /// Checks that the write-ahead log continues the store, or a snapshot that is pending. Changes nothing.
 pub(crate) fn check(disk: &dyn Disk, store: &Store, recovered: &Recovered) -> Result<(), Fault> {
-    let ((base, _), (last, _)) = (recovered.base, recovered.end());
+    let (base, _) = recovered.base;
+    let (last, _) = recovered.end();
+
     if store.applied().0 < base {
         open_snapshot(disk, base)?;
     } else if history::of_log(recovered.base, &recovered.entries, recovered.hard_state.commit)
@@ -344,6 +437,7 @@ pub(crate) fn check(disk: &dyn Disk, store: &Store, recovered: &Recovered) -> Re
         );
         return Err(Fault::incomplete(disk::parent(dirs::LOG), what));
     }
+
     let (applied, term) = store.applied().max(recovered.base);
     if applied > last {
         let what = format!(
@@ -360,6 +454,7 @@ pub(crate) fn check(disk: &dyn Disk, store: &Store, recovered: &Recovered) -> Re
         );
         return Err(Fault::incomplete(disk::parent(dirs::LOG), what));
     }
+
     let commit = recovered.hard_state.commit;
     if commit > last {
         let what = format!(

@@ -14,6 +14,7 @@ mod exits;
 mod forwarded;
 mod health;
 mod leases;
+mod outputs;
 mod pacer;
 mod proposals;
 mod reads;
@@ -24,16 +25,11 @@ mod sent;
 mod status;
 
 use crate::ids::{IdGenerator, Index, MemberId, ReadId, RequestId, Term};
-use crate::keeper::driver::Notice;
 use crate::limits;
-use crate::log::Release;
 use bytes::Bytes;
 use changes::{Change, Changes, VoterChange};
 use compaction::Compaction;
-use raft::{
-    AppendMark, ConfChange, ConfState, Message, MessageKind, Raft, Refused, Restored, Role, SnapshotMeta,
-    SnapshotOutcome,
-};
+use raft::{AppendMark, ConfChange, ConfState, Message, MessageKind, Raft, Refused, Restored, Role, SnapshotOutcome};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -42,10 +38,11 @@ pub use config::{Config, Timing};
 pub use dispatch::Executor;
 pub use entry::check_supported;
 pub use exits::Process;
+pub use outputs::{Apply, InvalidMessage, Outputs};
 pub use proposals::Proposal;
 pub use rejection::Rejection;
 pub use rollback::Rollback;
-pub use status::{Stall, Status, Transfer, TransferReason};
+pub use status::{DoubtTime, Stall, Status, Transfer, TransferReason};
 
 /// The ticks, including the current one, in which a new leader is expected to announce that it binds proposals to their
 /// term.
@@ -141,88 +138,6 @@ pub struct Applied {
     pub data_bytes: u64,
 }
 
-/// One job for Store, in order.
-#[derive(Debug)]
-pub enum Apply {
-    /// Committed entries.
-    Entries(Vec<store::Entry>),
-    /// Replace all state with the snapshot at this position.
-    Restore(SnapshotMeta),
-}
-
-/// A rejected message that no correct member would send.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InvalidMessage {
-    /// The sender that the message names.
-    pub from: MemberId,
-    /// The kind of the message.
-    pub kind: MessageKind,
-    /// The reason for the rejection.
-    pub why: Refused,
-}
-
-/// The work that Core produces. The driver drains it after each round.
-#[derive(Debug, Default)]
-pub struct Outputs {
-    /// Messages to peers, which may be sent immediately.
-    pub messages: Vec<Message>,
-    /// Writes for Log, in order.
-    pub appends: Vec<raft::Append>,
-    /// Jobs for Store, in order.
-    pub applies: Vec<Apply>,
-    /// Input for Keeper, in order.
-    pub notices: Vec<Notice>,
-    /// Reads that may be answered from the current View.
-    pub reads: Vec<ReadId>,
-    /// Reads that failed.
-    pub failed_reads: Vec<(ReadId, Rejection)>,
-    /// Rejected proposals.
-    pub rejected: Vec<(RequestId, Rejection)>,
-    /// Proposals that are [superseded](Rejection::Superseded) unless they already have a response.
-    pub superseded: Vec<RequestId>,
-    /// Entries to read from the write-ahead log.
-    pub fetches: Vec<raft::Fetch>,
-    /// What Log may release.
-    pub release: Option<Release>,
-    /// Invalid messages to report to the operator.
-    pub invalid_messages: Vec<InvalidMessage>,
-    /// The indexes of rejected snapshots, once for each received copy. Their files can be discarded.
-    pub unwanted_snapshots: Vec<Index>,
-}
-
-impl Outputs {
-    /// Whether there is nothing to dispatch.
-    pub fn is_empty(&self) -> bool {
-        // The pattern lists every field, so that a new one cannot be forgotten.
-        let Outputs {
-            messages,
-            appends,
-            applies,
-            notices,
-            reads,
-            failed_reads,
-            rejected,
-            superseded,
-            fetches,
-            release,
-            invalid_messages,
-            unwanted_snapshots,
-        } = self;
-        messages.is_empty()
-            && appends.is_empty()
-            && applies.is_empty()
-            && notices.is_empty()
-            && reads.is_empty()
-            && failed_reads.is_empty()
-            && rejected.is_empty()
-            && superseded.is_empty()
-            && fetches.is_empty()
-            && release.is_none()
-            && invalid_messages.is_empty()
-            && unwanted_snapshots.is_empty()
-    }
-}
-
 /// The consensus component of a member.
 pub struct Core {
     raft: Raft,
@@ -315,10 +230,25 @@ impl Core {
         }
     }
 
-    /// Declares that the write-ahead log may have lost its end. See [`Raft::doubt_tail`].
-    pub(crate) fn doubt_tail(&mut self, committed: (Index, Term)) {
-        let ticks = self.config.torn_tail_timeout.as_millis().div_ceil(self.config.tick_ms.into());
+    /// Declares that the write-ahead log may have lost its end. See [`Raft::doubt_tail`]. Earlier runs have `waited`.
+    pub(crate) fn doubt_tail(&mut self, committed: (Index, Term), waited: Duration) {
+        let left = self.config.torn_tail_timeout.saturating_sub(waited);
+        let ticks = left.as_millis().div_ceil(self.config.tick_ms.into());
         self.raft.doubt_tail(committed, ticks.try_into().unwrap_or(u32::MAX));
+    }
+
+    /// How much of that wait is over. Whole seconds keep the status from changing at each tick.
+    fn doubt_time(&self) -> DoubtTime {
+        if self.raft.doubt() == raft::Doubt::Settled {
+            return DoubtTime::default();
+        }
+
+        let left = Duration::from_millis(self.config.tick_ms).saturating_mul(self.raft.doubt_ticks_left());
+        let waited = self.config.torn_tail_timeout.saturating_sub(left);
+        DoubtTime {
+            waited_seconds: waited.as_secs(),
+            seconds_left: self.config.torn_tail_timeout.as_secs() - waited.as_secs(),
+        }
     }
 
     /// Processes one input. [`Core::take`] returns the resulting work.
@@ -519,6 +449,7 @@ impl Core {
             transfer: self.health.transfer,
             lease_extension: self.leases.extension,
             doubt: self.raft.doubt(),
+            doubt_time: self.doubt_time(),
         }
     }
 

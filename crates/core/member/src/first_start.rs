@@ -27,6 +27,10 @@ pub use check::{Answer, Check, Needs};
 
 const CONTENTS: &str = "This member has not been through its first start yet. It removes this file itself.\n";
 
+/// Stands for the id in the record of an earlier run, if that run had another token. `--begin-anew` overrides only this
+/// record: with the same token, the new members would have the ids of those that have run.
+pub(crate) const OTHER_TOKEN: MemberId = MemberId(u64::MAX);
+
 /// How a member enters its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
@@ -53,29 +57,41 @@ pub fn begin(disk: &dyn Disk, role: Role) -> Result<(), Fault> {
 /// # Errors
 /// If a disk operation fails.
 pub fn remember_run(disk: &dyn Disk, id: MemberId) -> Result<(), Fault> {
-    if has_run(disk, id)? { Ok(()) } else { files::write(disk, HAS_RUN, format!("{id:x}\n").as_bytes()) }
+    if recorded_run(disk)? == Some(id) { Ok(()) } else { files::write(disk, HAS_RUN, format!("{id:x}\n").as_bytes()) }
 }
 
-fn has_run(disk: &dyn Disk, id: MemberId) -> Result<bool, Fault> {
-    Ok(files::exists(disk, HAS_RUN)? && files::read(disk, HAS_RUN)? == format!("{id:x}\n").as_bytes())
+/// The id in that record, if there is one. A record that a crash has cut short still shows that a cluster has existed.
+pub(crate) fn recorded_run(disk: &dyn Disk) -> Result<Option<MemberId>, Fault> {
+    if !files::exists(disk, HAS_RUN)? {
+        return Ok(None);
+    }
+
+    let text = files::read(disk, HAS_RUN)?;
+    let id = u64::from_str_radix(String::from_utf8_lossy(&text).trim(), 16);
+    Ok(Some(id.map_or(MemberId::NONE, MemberId)))
 }
 
-/// The check that the member `id` must make, if its first start is in progress. `is_strict` is `--strict-first-start`.
+/// The check that the member `id` must make, if its first start is in progress. `is_strict` is `--strict-first-start`,
+/// and `begins_anew` is `--begin-anew`.
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn check(disk: &dyn Disk, id: MemberId, is_strict: bool) -> Result<Option<Check>, Fault> {
+pub fn check(disk: &dyn Disk, id: MemberId, is_strict: bool, begins_anew: bool) -> Result<Option<Check>, Fault> {
     if !files::exists(disk, FIRST_START)? {
         return Ok(None);
     }
-    Ok(Some(match unconfirmed::minutes(disk)? {
+
+    let is_founder = unconfirmed::minutes(disk)?.is_some();
+    Ok(Some(match (is_founder, recorded_run(disk)?) {
+        (true, _) if is_strict => Check::of_founder(Needs::AllPeers),
+        (true, Some(OTHER_TOKEN)) if begins_anew => Check::of_founder(Needs::EachPeer),
         // The record of any member shows that a cluster has existed, also in a directory that was copied.
-        Some(_) if is_strict || files::exists(disk, HAS_RUN)? => Check::of_founder(Needs::AllPeers),
-        Some(_) => Check::of_founder(Needs::EachPeer),
+        (true, Some(_)) => Check::of_founder(Needs::AllPeers),
+        (true, None) => Check::of_founder(Needs::EachPeer),
         // The peer that knew of the earlier run may be down now, and the answer of one that lags must not suffice.
-        None if has_run(disk, id)? => Check::new(Needs::AllPeers),
-        None if is_strict => Check::of_strict_join(),
-        None => Check::new(Needs::EachPeer),
+        (false, Some(recorded)) if recorded == id => Check::new(Needs::AllPeers),
+        (false, _) if is_strict => Check::of_strict_join(),
+        (false, _) => Check::new(Needs::EachPeer),
     }))
 }
 

@@ -43,6 +43,7 @@ pub mod log;
 pub mod migration;
 pub mod rejoin;
 pub mod salvage;
+pub mod start;
 pub mod store_driver;
 
 pub use fault::Fault;

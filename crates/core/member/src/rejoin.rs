@@ -26,6 +26,7 @@ mod requester;
 mod successor;
 
 pub use leader::{Change, Decision, Leader, Refusal, addition, decide, promotions, unfinished, withdrawal};
+pub(crate) use outgrown::holds_only_bootstrap;
 pub use outgrown::{abandon_bootstrap, is_outgrown};
 pub use requester::{Data, Objection, Report, Request, Step, is_ahead, next, objection};
 pub use successor::{is_successor, learner_successor};

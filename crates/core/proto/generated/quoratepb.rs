@@ -316,6 +316,28 @@ pub struct Observation {
     /// The memory of the index of its keys and their history. 0 if it is unknown.
     #[prost(uint64, tag = "49")]
     pub index_bytes: u64,
+    /// Why it does not serve yet, and the remedy. Empty unless its start waits for other members.
+    #[prost(string, tag = "50")]
+    pub waiting: ::prost::alloc::string::String,
+    /// Absent for etcd, and for older versions of Quorate.
+    #[prost(message, optional, tag = "51")]
+    pub kept: ::core::option::Option<KeptCopies>,
+}
+/// The copies that a member keeps of data which it has replaced.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeptCopies {
+    /// Their size by kind, which is the first part of their names in the directory `member`.
+    #[prost(btree_map = "string, uint64", tag = "1")]
+    pub bytes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// The highest index of a dropped entry, or 0.
+    #[prost(uint64, tag = "2")]
+    pub last_dropped: u64,
+    /// The member had applied this index before it looked.
+    #[prost(uint64, tag = "3")]
+    pub applied: u64,
 }
 /// What a member knows about the holders of certificates. An authority is named by a digest of its key.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -109,3 +109,6 @@ pub mod health {
 pub mod reflection {
     include!("../generated/grpc.reflection.v1.rs");
 }
+
+/// The header of the responses of a member that waits before it opens its data. Their body has the reason.
+pub const WAITING_HEADER: &str = "x-quorate-waiting";

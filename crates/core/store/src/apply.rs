@@ -227,7 +227,10 @@ impl Applier<'_> {
                 let admitted = admit(&self.state.alarms, &command)
                     .and_then(|()| auth::may(&self.state.auth, &self.state.leases, caller, command.operation()));
                 let outcome = match admitted {
-                    Err(refusal) => Err(refusal),
+                    Err(refusal) => {
+                        self.state.denied_entries += 1;
+                        Err(refusal)
+                    }
                     Ok(()) => {
                         command.check_supported().map_err(unknown)?;
                         self.command(entry, command, interest == Interest::Response)?

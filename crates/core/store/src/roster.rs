@@ -13,9 +13,9 @@
 //! a mixed cluster refuses the same changes.
 //!
 //! An addition of a learner carries its proposer's `--max-learners`, so that its result never depends on the flags of a
-//! later start. [`AcceptedMembers`](crate::AcceptedMembers) decides about those of etcd and older builds, as far as it can. If the
-//! flag has made this member refuse one that the leader has accepted, the promotion of that learner still makes it a
-//! voter.
+//! later start. [`AcceptedMembers`](crate::AcceptedMembers) decides about those of etcd and older builds, as far as it
+//! can. If the flag has made this member refuse one that the leader has accepted, the promotion of that learner still
+//! makes it a voter.
 //!
 //! Only the last applied change determines whether a member is a learner or a voter. An update changes only peer URLs.
 //! This module never checks connectivity; such checks happen before the proposal.

@@ -169,6 +169,28 @@ impl View {
         chain.base != crate::chain::GENESIS || chain.offset != 0
     }
 
+    /// A hash of all that clients and operators have written. A restart changes none of it, although it publishes the
+    /// member's attributes, and may compact the history or record the remaining time of leases.
+    pub fn data_hash(&self) -> u64 {
+        let state = &self.inner.state;
+        let leases = state.leases.iter().map(|(id, lease)| crate::chain::lease(id, lease.ttl_seconds(), 0));
+        let leases = leases.fold(0, u64::wrapping_add);
+        let alarms = crate::chain::alarms(&state.alarms);
+
+        let numbers = [state.chain.keys, state.revision as u64, leases, state.auth.chain_hash(), alarms];
+        let mut bytes = numbers.map(u64::to_le_bytes).concat();
+        for member in state.roster.members() {
+            bytes.extend(format!("{:x} {}\n", member.id, member.peer_urls.join(",")).into_bytes());
+        }
+        twox_hash::XxHash3_64::oneshot(&bytes)
+    }
+
+    /// How many entries an alarm or a permission has refused since the store was opened. Old releases of etcd apply
+    /// some.
+    pub fn denied_entries(&self) -> u64 {
+        self.inner.state.denied_entries
+    }
+
     /// The hash chain after the last entry.
     pub fn link(&self) -> Link {
         self.inner.state.link()

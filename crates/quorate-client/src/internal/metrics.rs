@@ -30,10 +30,23 @@ pub struct Page {
     pub date: Option<SystemTime>,
     /// The subject of the member's certificate, and its expiry in seconds since 1970.
     pub certificate: Option<(String, i64)>,
+    /// Whether the member waits before it opens its data. The text is then the reason, whatever the path was.
+    pub is_waiting: bool,
 }
 
 impl Client {
+    /// Fails if the member is waiting.
     pub(super) async fn page(&self, path: &str) -> Result<Page> {
+        let page = self.page_or_wait(path).await?;
+        if page.is_waiting {
+            let endpoint = self.config().endpoints.first().map_or("", String::as_str);
+            let reason = Reason::new(page.text.trim());
+            return Err(unreachable(endpoint, &reason.text, reason.cause));
+        }
+        Ok(page)
+    }
+
+    pub(super) async fn page_or_wait(&self, path: &str) -> Result<Page> {
         let config = self.config();
         let endpoint = config.endpoints.first().map_or("", String::as_str);
         let address = Address::of(endpoint)?;
@@ -66,12 +79,13 @@ fn get<'a>(
         driver.detach();
         let request = Request::get(path).header(HOST, host).body(Empty::<&[u8]>::new());
         let response = requests.send_request(request.map_err(Reason::of)?).await.map_err(Reason::of)?;
-        if response.status() != StatusCode::OK {
+        let is_waiting = response.headers().contains_key(proto::WAITING_HEADER);
+        if response.status() != StatusCode::OK && !is_waiting {
             return Err(Reason::new(format!("{path} returned {}", response.status())));
         }
         let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
         let body = http1::read(response.into_body(), METRICS_BYTES_MAX, None).await.map_err(Reason::of)?;
         let text = String::from_utf8_lossy(&body).into_owned();
-        Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)) })
+        Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)), is_waiting })
     })
 }

@@ -5,7 +5,7 @@ use crate::{DataPart, StartError};
 use config::{ClusterError, Config};
 use disk::SegmentError;
 use member::Fault;
-use member::boot::dirs;
+use member::boot::{OpenError, dirs};
 use member::fault::REPAIR_ADVICE;
 use member::log::Identity;
 use node::DISK_FULL_ADVICE;
@@ -70,15 +70,19 @@ pub fn unreadable(config: &Config, fault: Fault) -> StartError {
     }
 }
 
-/// Like [`unreadable`], for two logs that are gone or have lost the same end. The advice for damaged files does not apply.
-pub fn lost_logs(config: &Config, fault: Fault) -> StartError {
-    let Fault::Incomplete { path, what } = fault else { return unreadable(config, fault) };
+/// Like [`unreadable`], for an error that may also report lost logs.
+pub fn unopened(config: &Config, error: OpenError) -> StartError {
+    let what = match error {
+        OpenError::LogsLost(what) => what,
+        OpenError::Fault(fault) => return unreadable(config, fault),
+    };
+
     let message = format!(
         "data directory {}: {what} (docs/guides/repair.md, \"The end of a log is lost\"). If a majority runs \
          without this member, keep its files and replace it instead (\"A member has lost its data\")",
         config.data_dir.display()
     );
-    damaged(config, &path, message)
+    damaged(config, dirs::LOG, message)
 }
 
 /// The error for a fault during an import. Damage in etcd's files is not [`StartError::Damaged`], because it needs
@@ -222,6 +226,15 @@ pub fn undone_restore(config: &Config, url: &str) -> StartError {
     refused(config, message)
 }
 
+/// The error for a member whose peer at `url` waits with a longer list.
+pub fn longer_list(url: &str) -> StartError {
+    StartError::Config(format!(
+        "the cluster cannot begin, because the member at {url} made its first start with a longer --initial-cluster: start \
+         all members with that list. If no member of that list has data, you can instead delete the data directory of that \
+         member, and start it with the shorter list"
+    ))
+}
+
 /// How to add this member to a running cluster.
 pub fn advice_to_add(config: &Config, peer_urls: &[String]) -> String {
     format!(
@@ -240,13 +253,7 @@ pub fn with_cluster_hint(config: &Config, error: ClusterError) -> StartError {
             format!("{error} (--initial-cluster is {initial_cluster:?}, not NAME=http://HOST:PORT,NAME=…)")
         }
         ClusterError::UrlMissing(_) => format!("{error}: both must list the same URLs for {name}"),
-        ClusterError::DuplicateUrl(_) | ClusterError::Unresolved(_) => {
-            with_flag("--initial-cluster", error.to_string())
-        }
+        ClusterError::DuplicateUrl(_) => format!("{error} (--initial-cluster)"),
+        ClusterError::Unresolved(_) => error.to_string(),
     })
-}
-
-/// Appends the flag to an error message that does not mention it.
-pub fn with_flag(flag: &str, reason: String) -> String {
-    if reason.contains(flag) { reason } else { format!("{reason} ({flag})") }
 }

@@ -11,15 +11,10 @@
 //! - No member serves until all vote.
 
 use super::errors::refused;
-use super::identity::{self, is_first_start};
-use super::plan::Plan;
-use super::rejoin::Survey;
 use crate::{StartError, notify};
 use config::{Config, InitialCluster};
-use member::boot::Start;
 use member::ids::MemberId;
 use member::rejoin::learner_successor;
-use net::Dialer;
 use node::Handle;
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -47,53 +42,23 @@ fn cluster_of_first(config: &Config) -> Option<InitialCluster> {
     config.join_cluster().ok().filter(|cluster| cluster.members.keys().next() == Some(&config.name))
 }
 
-/// Whether another member is expected to restore.
-pub fn is_left_to_first(config: &Config) -> bool {
-    config.initial_restore.is_some() && cluster_of_first(config).is_none()
+/// The error for a restore that cannot be made.
+pub fn refusal(config: &Config, reason: &str) -> StartError {
+    refused(config, format!("cannot restore (--initial-restore-from): {reason}"))
 }
 
-/// Like [`identity::plan`], but awaits `backup` and restores it instead of beginning an empty cluster. The wait for the
-/// other members has no time limit.
-pub async fn plan(
+/// Awaits `backup`, and restores it for a cluster of this member alone. `urls` are its peer URLs.
+pub async fn restore(
     config: &Config,
-    dialer: &Dialer,
+    urls: &[String],
     backup: impl Future<Output = Result<Backup, String>>,
-) -> Result<Plan, StartError> {
-    let Some(cluster) = cluster_of_first(config) else { return identity::plan(config, dialer, None).await };
-    let refusal = |reason: String| refused(config, format!("cannot restore (--initial-restore-from): {reason}"));
-    let mut warnings = Throttle::new(LOG_INTERVAL);
-    loop {
-        let plan = identity::plan(config, dialer, None).await?;
-        if !matches!(plan.start, Start::New(_)) || (plan.is_initialized && !is_first_start(config)) {
-            return Ok(plan);
-        }
-        let mut survey = Survey::take(dialer, &cluster.other_urls(&config.name)).await;
-        survey.refuse_longer_list(|listed| listed.len() > cluster.members.len())?;
-        survey.retain(plan.identity.cluster_id);
-        if survey.begun(plan.identity.cluster_id).next().is_some() {
-            return Ok(plan);
-        } else if plan.is_initialized {
-            let reason = "this member has started without the flag: omit it, or delete the data of all members";
-            return Err(refusal(reason.to_owned()));
-        }
-        let Some(reason) = survey.possible_data() else { break };
-        if warnings.due(&reason, Instant::now()).is_some() {
-            tracing::warn!(reason, "waiting to restore until all other members have answered that they are empty");
-        }
-        notify::extend_start(notify::EXTENSION, &format!("waiting to restore: {reason}"));
-        tokio::time::sleep(RETRY_INTERVAL).await;
-    }
-    let learners = cluster.members.len() - 1;
-    if config.max_learners < learners {
-        return Err(refusal(format!("all members need --max-learners={learners} or more")));
-    }
+) -> Result<(), StartError> {
     let _extending = notify::keep_extending_start("restoring");
-    restore(config, &cluster, &backup.await.map_err(refusal)?).map_err(|error| refusal(error.to_string()))?;
-    identity::plan(config, dialer, None).await
+    let backup = backup.await.map_err(|reason| refusal(config, &reason))?;
+    write(config, urls, &backup).map_err(|error| refusal(config, &error.to_string()))
 }
 
-fn restore(config: &Config, cluster: &InitialCluster, backup: &Backup) -> Result<(), offline::Error> {
-    let urls = url::to_strings(&cluster.members[&config.name]);
+fn write(config: &Config, urls: &[String], backup: &Backup) -> Result<(), offline::Error> {
     let restored = offline::restore(&offline::Restore {
         snapshot: format!("/dev/fd/{}", backup.file.as_raw_fd()).into(),
         data_dir: config.data_dir.clone(),

@@ -7,7 +7,7 @@ use crate::StartError;
 use config::Config;
 use store::roster::Member;
 
-/// Refuses to join or import a cluster with more learners than `--max-learners`, as etcd does.
+/// Refuses to import a cluster with more learners than `--max-learners`, as etcd does.
 pub fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &'a Member>) -> Result<(), StartError> {
     excess(config, members).map_or(Ok(()), |excess| Err(StartError::Config(excess)))
 }
@@ -22,11 +22,14 @@ pub fn warn_of_many_learners<'a>(config: &Config, members: impl Iterator<Item = 
 
 fn excess<'a>(config: &Config, members: impl Iterator<Item = &'a Member>) -> Option<String> {
     let learners = members.filter(|member| member.is_learner).count();
-    (learners > config.max_learners).then(|| {
-        format!(
-            "membership: too many learner members in cluster: it has {learners}, and --max-learners is {}: give this \
-             member the value that the others have",
-            config.max_learners
-        )
-    })
+    (learners > config.max_learners).then(|| too_many(config, learners))
+}
+
+/// The message for a cluster with this many learners.
+pub fn too_many(config: &Config, learners: usize) -> String {
+    format!(
+        "membership: too many learner members in cluster: it has {learners}, and --max-learners is {}: give this member \
+         the value that the others have",
+        config.max_learners
+    )
 }

@@ -1,141 +1,162 @@
-//! Checks that refuse a start because the data directory, the flags and the peers contradict each other.
-//!
-//! No check writes anything, but a refusal may be remembered. A member that has data is never refused because of a peer alone.
+//! The message for each refusal of `member::start`. It is one line that names the cause and the remedy.
 
-use super::errors::{advice, inaccessible, lost_data, refused, unwritable, with_flag};
-use super::tuning::store_settings;
-use super::{data_dir, import, v2_keys, wal_dir};
+use super::errors::{self, advice_to_add, refused};
+use super::{initial_restore, learners};
 use crate::StartError;
-use config::Config;
-use disk::Overlay;
-use futures_util::future::select_ok;
-use member::ids::MemberId;
-use member::log::Identity;
-use net::Dialer;
-use std::net::SocketAddr;
-use std::path::Path;
-use std::time::Duration;
-use store::roster::{Member, Roster};
-use syntax::Url;
+use config::{Config, Discovery};
+use member::boot::dirs;
+use member::rejoin::{Objection, Request};
+use member::start::{Mismatch, Obstacle, Plan, Refusal};
+use syntax::url;
 
-/// The timeout for fetching cluster information from another member (etcd: 1 s).
-pub const PEER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Refuses a data directory that is unusable or has unexpected contents. Writes nothing.
-///
-/// # Errors
-/// One line that names the cause and the flag.
-pub fn check_directory(config: &Config) -> Result<(), StartError> {
-    let remedy = || config.data_dir.read_dir().err().map(|error| advice(config, &error)).unwrap_or_default();
-    config
-        .check_data_dir()
-        .map_err(|error| inaccessible(config, with_flag("--data-dir", error.to_string()) + &remedy(), error.source))?;
-    refuse_foreign_directory(config)
-}
-
-/// Refuses a subdirectory of a data directory, where the member would start empty. Also refuses an interrupted restore,
-/// etcd data that cannot be imported, and a misplaced write-ahead log.
-fn refuse_foreign_directory(config: &Config) -> Result<(), StartError> {
+/// `damage` is the error that has led to a repair, if there was one.
+pub fn error(config: &Config, refusal: Refusal, damage: Option<StartError>) -> StartError {
     let data_dir = config.data_dir.display();
-    for inside in [["log", "store"], ["wal", "snap"]] {
-        if inside.iter().all(|name| config.data_dir.join(name).is_dir()) && !config.data_dir.join("member").exists() {
+
+    match refusal {
+        Refusal::Unrepaired => damage.expect("only damaged files are left unrepaired"),
+        Refusal::NoImage { identity, cause, reasons } => {
+            reworded(damage, errors::no_image(config, identity, &cause, &reasons))
+        }
+        Refusal::BeyondRepair { identity, cause, has_peers, can_force } => {
+            reworded(damage, errors::beyond_repair(config, identity, &cause, has_peers, can_force))
+        }
+        Refusal::LeftoverForce => refused(config, leftover_force(config)),
+        Refusal::InterruptedRejoin(files) => {
             let message = format!(
-                "--data-dir {data_dir} is a subdirectory of a data directory ({}): give the directory above it",
-                inside.join(", ")
+                "--data-dir {data_dir} has only files that were set aside ({files}), as after an interrupted rejoin, and the \
+                 flags name no other member: list all members in --initial-cluster, with --initial-cluster-state existing. \
+                 To create an empty cluster, move the data directory aside"
             );
-            return Err(refused(config, message));
+            refused(config, message)
+        }
+        Refusal::OldEtcd { url, version, is_cluster_version } => StartError::Join(format!(
+            "the member at {url} (--initial-cluster) {} {version}, and Quorate cannot be in one cluster with etcd before \
+             3.5: upgrade all members to etcd 3.5 first",
+            if is_cluster_version { "has the cluster version" } else { "runs etcd" }
+        )),
+        Refusal::Join(mismatch) => wrong_join(config, mismatch),
+        Refusal::DataLost { member, url } => errors::lost_data(config, &member, &url),
+        Refusal::LastCopy { cause, objection } => refused(config, last_copy(config, &cause, objection)),
+        Refusal::Removed { cause, id, own_urls } => {
+            let message = format!(
+                "data directory {data_dir}: {cause}; the member has been permanently removed from the cluster: {}",
+                advice_to_add(config, &own_urls)
+            );
+            StartError::Removed { member_id: id.0, message }
+        }
+        Refusal::NoNewId { cause, request, obstacle } => no_new_id(config, &cause, &request, &obstacle),
+        Refusal::Exchanged { stored, stored_name, owner, url } => {
+            let message = format!(
+                "--data-dir {data_dir} holds member {stored:x} ({}), but at --initial-advertise-peer-urls {} the cluster has \
+                 member {:x} ({}), according to {url}: were the data directories of two members exchanged, or their flags?",
+                stored_name.as_deref().unwrap_or("not listed"),
+                url::to_strings(&config.initial_advertise_peer_urls).join(","),
+                owner.id,
+                owner.name
+            );
+            refused(config, message)
+        }
+        Refusal::UsedRestore(url) => {
+            let message = format!(
+                "this member has the data of an earlier restore, and the peer at {url} shows that the cluster has gone on \
+                 since. Move {data_dir} aside, and start the member without it. If only a minority has later data, run \
+                 `etcdctl doctor` there"
+            );
+            refused(config, message)
+        }
+        Refusal::LongerList(url) => errors::longer_list(&url),
+        Refusal::BegunWithoutRestore => initial_restore::refusal(
+            config,
+            "this member has started without the flag: omit it, or delete the data of all members",
+        ),
+        Refusal::TooFewLearners(learners) => {
+            initial_restore::refusal(config, &format!("all members need --max-learners={learners} or more"))
         }
     }
-    // The unit's data directory is /var/lib/etcd/default, but a backup is often restored to /var/lib/etcd.
-    let has_member = |directory: &Path| directory.join("member").is_dir();
-    if config.data_dir.ends_with("default")
-        && !has_member(&config.data_dir)
-        && let Some(parent) = config.data_dir.parent().filter(|parent| has_member(parent))
-    {
-        let message = format!(
-            "--data-dir {data_dir} is a subdirectory of a data directory (member): give the directory above it, or \
-             move {} into it",
-            parent.join("member").display()
-        );
-        return Err(refused(config, message));
-    }
-    let is_interrupted = config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists();
-    if is_interrupted && config.initial_restore.is_none() {
-        let message = format!(
-            "--data-dir {data_dir} holds a restore that was interrupted (restore.partial): restore the backup again"
-        );
-        return Err(refused(config, message));
-    }
-    import::check(config)?;
-    v2_keys::check(config)?;
-    wal_dir::check(config)
 }
 
-/// Refuses a start without data if the peer at `url` reports that this member has run before.
-pub fn refuse_lost(config: &Config, identity: Identity, remote: &peer::Cluster, url: &str) -> Result<(), StartError> {
-    remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data(config, me, url)))
-}
-
-/// Records that the member `id` has run before, although this directory lacks its data. The reason for the refusal
-/// matters more than an error here.
-pub fn remember_run(config: &Config, id: MemberId) {
-    let remembered = data_dir::open(config)
-        .and_then(|disk| member::first_start::remember_run(&disk, id).map_err(|fault| unwritable(config, fault)));
-    if let Err(error) = remembered {
-        tracing::warn!(%error, "cannot record that this member has run before; do not start it while its peers are down");
-    }
-}
-
-/// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.
-///
-/// The member's own data and a peer of its cluster must agree, because either can be out of date.
-pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identity) -> Result<(), StartError> {
-    if !config.given_for_first_start.contains(&"initial-advertise-peer-urls") {
-        return Ok(());
-    }
-    let Some((url, remote)) = first_peer(config, dialer, identity).await else { return Ok(()) };
-    let advertised: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
-    let is_owner = |member: &Member| {
-        member.id != identity.member_id && member.peer_urls.iter().any(|url| advertised.contains(url))
+/// The error for a plan that [begins](Plan::begins_at) without writes which a backup has.
+pub fn behind_archive(config: &Config, plan: &Plan, reason: &str) -> StartError {
+    let message = match plan.is_initialized {
+        true => format!("this member would begin again with the data of an earlier restore, but {reason}"),
+        false => format!("this member has no data and would begin an empty cluster, but {reason}"),
     };
-    let Some(owner) = remote.members.iter().find(|member| is_owner(member)) else { return Ok(()) };
-    // The data of an etcd member cannot be read before its import.
-    let own = member::boot::roster(&Overlay::new(&data_dir::open(config)?), store_settings(config, identity));
-    let stored = remote.members.iter().find(|member| member.id == identity.member_id);
-    // The successor of a damaged member has the same address. If only the old log is back, the store is the successor's.
-    let is_outdated = |roster: &Roster| roster.is_removed(identity.member_id);
-    let is_replaced = stored.is_none() && own.as_ref().map_or_else(member::boot::repair::is_needed_after, is_outdated);
-    if (is_replaced && config.auto_rejoin) || own.is_ok_and(|roster| !roster.members().any(is_owner)) {
-        return Ok(());
-    }
-    let message = format!(
-        "--data-dir {} holds member {:x} ({}), but at --initial-advertise-peer-urls {} the cluster has member {:x} ({}), \
-         according to {url}: were the data directories of two members exchanged, or their flags?",
+    refused(config, message)
+}
+
+/// The error for the same damaged file, with what a repair has found.
+fn reworded(damage: Option<StartError>, message: String) -> StartError {
+    let Some(StartError::Damaged { part, path, .. }) = damage else { unreachable!("only damage leads to a repair") };
+    StartError::Damaged { part, path, message }
+}
+
+fn leftover_force(config: &Config) -> String {
+    format!(
+        "--force-new-cluster is still set from the last start, and would separate this member from any other voters: \
+         remove the flag. If there are none, or they are lost for good, delete {} and keep the flag",
+        config.data_dir.join(dirs::FORCED).display()
+    )
+}
+
+fn wrong_join(config: &Config, mismatch: Mismatch) -> StartError {
+    let flag =
+        if matches!(config.discovery, Some(Discovery::Srv { .. })) { "--discovery-srv" } else { "--initial-cluster" };
+
+    StartError::Join(match mismatch {
+        Mismatch::NoPeer(reasons) => format!(
+            "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs \
+             ({flag}, --initial-cluster-state existing): {}",
+            if reasons.is_empty() { "no other member is named".to_owned() } else { reasons.join("; ") }
+        ),
+        Mismatch::Count { named, listed, unlisted } => format!(
+            "error validating peerURLs: member count is unequal: {flag} names {named}, the cluster has {listed}{}",
+            unlisted
+                .map(|urls| format!("; add this member first: {}", advice_to_add(config, &urls)))
+                .unwrap_or_default()
+        ),
+        Mismatch::Unlisted(urls) => format!(
+            "error validating peerURLs: the cluster has no member with the peer URLs {} of {flag}; add this member first: {}",
+            urls.join(","),
+            advice_to_add(config, &urls)
+        ),
+        Mismatch::Learners(count) => return StartError::Config(learners::too_many(config, count)),
+    })
+}
+
+fn last_copy(config: &Config, cause: &str, objection: Objection) -> String {
+    let keep = match objection {
+        Objection::Restored => {
+            "To complete the restore, stop all members, restore the backup on each of them, also on this one, and only then \
+             start them (docs/guides/backup.md)"
+        }
+        Objection::Apart { .. } => {
+            "To continue with this data instead, stop all members, and restore what `etcdutl salvage` saves from it \
+             (docs/guides/repair.md, \"Salvage\")"
+        }
+    };
+
+    format!(
+        "data directory {}: {cause}. --auto-rejoin does not replace this member, because {objection}. {keep}. To continue \
+         with the data of the others, move {} aside{}, and start this member again",
         config.data_dir.display(),
-        identity.member_id,
-        stored.map_or("not listed", |member| &member.name),
-        advertised.join(","),
-        owner.id,
-        owner.name
-    );
-    Err(refused(config, message))
+        config.data_dir.join("member").display(),
+        if config.wal_dir.is_some() { ", and also the directory log in --wal-dir" } else { "" }
+    )
 }
 
-/// The URL and the member list of the first peer in `--initial-cluster` that responds for this member's cluster.
-async fn first_peer(config: &Config, dialer: &Dialer, identity: Identity) -> Option<(String, peer::Cluster)> {
-    let others = config.join_cluster().ok()?.other_urls(&config.name);
-    let request = |url: String| async move {
-        let remote = peer::fetch_cluster(dialer, &url, PEER_TIMEOUT).await.ok();
-        remote.filter(|remote| remote.id == identity.cluster_id).map(|remote| (url, remote)).ok_or(())
+fn no_new_id(config: &Config, cause: &str, request: &Request, obstacle: &Obstacle) -> StartError {
+    let start = format!("data directory {}: {cause}", config.data_dir.display());
+    let urls = request.peer_urls.join(",");
+
+    let Some(id) = request.old else {
+        let add = advice_to_add(config, &request.peer_urls);
+        return StartError::Join(format!("{start}; cannot rejoin at {urls}: {obstacle}. For a new member, {add}"));
     };
-    let requests: Vec<_> = others.into_iter().map(|url| Box::pin(request(url))).collect();
-    if requests.is_empty() {
-        return None;
-    }
-    select_ok(requests).await.ok().map(|(first, _)| first)
-}
-
-/// Resolves `host:port` to its addresses, if it has any.
-pub fn resolve(authority: &str) -> Vec<SocketAddr> {
-    os::resolve(authority).unwrap_or_default()
+    let message = format!(
+        "{start}; member {id:x} has already been bootstrapped, and cannot rejoin: {obstacle}. To replace it yourself, run \
+         `etcdctl member replace {id:x} {}`, and start it again",
+        syntax::shell_word(&urls)
+    );
+    StartError::DataLost { member_id: id.0, message }
 }

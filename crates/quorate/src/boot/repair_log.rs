@@ -21,12 +21,17 @@ pub fn audited<F: Future>(log: Option<audit::Log>, step: F) -> impl Future<Outpu
 pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     let files = files.map(|files| data_dir.join(files).display().to_string());
-    tracing::warn!(
-        kind = kind.label(),
-        cause,
-        "damaged-files" = files,
-        "repaired the data of this member; its disk may be failing"
-    );
+    if kind == Kind::PossibleLoss {
+        tracing::info!(cause, files, "kept the incomplete files");
+    } else {
+        tracing::warn!(
+            kind = kind.label(),
+            cause,
+            "damaged-files" = files,
+            "repaired the data of this member; its disk may be failing"
+        );
+    }
+
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let repair = Repair { time, kind, files: files.unwrap_or_default(), cause: cause.to_owned() };
     if let Ok(Some(log)) = AUDIT.try_with(Clone::clone) {

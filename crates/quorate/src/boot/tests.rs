@@ -1,6 +1,6 @@
 //! Failed starts can be told apart without their text.
 
-use super::{Booted, boot, plan};
+use super::{Booted, Starter, Surveyor, boot};
 use crate::secure::TlsContext;
 use crate::{DataPart, StartError, TlsError};
 use config::Action;
@@ -9,11 +9,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 async fn open(data: &Path, flags: &[&str]) -> Result<Booted, StartError> {
-    let mut arguments = vec![format!("--data-dir={}", data.display())];
+    let mut arguments = vec![format!("--data-dir={}", data.display()), "--auto-repair=false".to_owned()];
     arguments.extend(flags.iter().map(ToString::to_string));
     let Ok(Action::Run(config, _)) = config::parse(&arguments, &[]) else { panic!("{flags:?} are refused") };
     let dialer = TlsContext::open(&config, None)?.dialer;
-    boot(&config, plan(&config, &dialer, None).await?, Default::default(), 1)
+
+    let mut starter = Starter::new(Surveyor { config: &config, dialer: &dialer }, None)?;
+    let plan = starter.plan(&|_| unreachable!("no test restores a backup")).await?;
+    boot(&config, starter.flags(), plan, 1)
 }
 
 async fn refusal(data: &Path, flags: &[&str]) -> StartError {

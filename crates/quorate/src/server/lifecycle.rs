@@ -75,67 +75,62 @@ async fn run_member(
 ) -> Result<(), StartError> {
     host.begin(config);
     boot::tuning::divide_memory(config);
+
     // Check the data directory first, because certificates may be generated in it.
     unless_damaged(boot::check_directory(config))?;
     if config.auto_rejoin {
         // A copy of the configuration on another machine must fail before it can replace the original.
         bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
     }
+
     let had_directory = config.data_dir.exists();
     let audit = open_audit_log(config)?;
     let renewals = Renewals::start(config, audit.clone())?;
-    let (issued, own_identity) = (renewals.files.clone(), renewals.identity.clone());
+    let issued = renewals.files.clone();
+    let own_identity = renewals.identity.clone();
     spawn(renewals.repeat());
+
     let (secure, discovered) = tokio::select! {
         discovered = discover(config) => discovered?,
         _ = requested(request) => return Ok(()),
     };
     let secure = &*held.secure.insert(secure);
-    let planned = async {
-        if let Some(restore) = &config.initial_restore {
-            return initial_restore::plan(config, &secure.dialer, host.read_backup(config, restore)).await.map(Some);
-        }
-        let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
-        if let Some((cluster_id, revision)) = plan.new_cluster() {
-            host.check_bootstrap(config, cluster_id, revision)
-                .await
-                .map_err(|reason| boot::refused(config, plan.refusal(&reason)))?;
-        }
-        Ok(Some(plan))
-    };
-    let plan = tokio::select! {
+    let surveyor = boot::Surveyor { config, dialer: &secure.dialer };
+
+    let opening = Box::pin(opening::open(surveyor, &**host, discovered.as_ref()));
+    let opened = tokio::select! {
         biased;
         _ = requested(request) => Ok(None),
-        plan = boot::audited(audit.clone(), planned) => plan,
+        opened = boot::audited(audit.clone(), opening) => opened.map(Some),
     };
-    if !matches!(plan, Ok(Some(_))) && !had_directory && !config.data_dir.join("member").exists() {
+    if !matches!(opened, Ok(Some(_))) && !had_directory && !config.data_dir.join("member").exists() {
         // Generated certificates must not stay. The reason for the refusal matters more than an error here.
         let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
     }
-    let Some(plan) = plan.transpose() else { return Ok(()) };
-    let opened = opening::open(config, &secure.dialer, discovered.as_ref(), plan);
-    let (listeners, booted) = tokio::select! {
-        biased;
-        _ = requested(request) => return Ok(()),
-        opened = boot::audited(audit.clone(), opened) => opened?,
-    };
-    let Booted { lock, disk, opened, mut settings, is_initialized, first_start, join_members } = booted;
+    let Some((listeners, booted)) = opened? else { return Ok(()) };
+
+    let Booted { lock, disk, opened, mut settings, is_initialized, is_restored, first_start, join_members } = booted;
     held.lock = Some(lock);
     if request.borrow().is_some() {
         return Ok(());
     }
+
     let Listeners { files: _files, peers: peer_listeners, grpc, http, metrics: metrics_listeners } = listeners;
     // Without the gateway, operators expect that an HTTP port gives no access to data.
     let http_protocols = if config.enable_grpc_gateway { Protocols::All } else { Protocols::Http };
-    let (client_urls, peer_urls) = (bind::urls(&grpc), bind::urls(&peer_listeners));
+    let client_urls = bind::urls(&grpc);
+    let peer_urls = bind::urls(&peer_listeners);
     let advertised = advertised_urls(config, if host.fills_in_ports() { &client_urls } else { &[] });
     let client_listeners = (grpc.into_iter().map(|bound| (bound, Protocols::All)))
         .chain(http.into_iter().map(|bound| (bound, http_protocols)))
         .collect();
+
     settings.audit.clone_from(&audit);
-    (settings.certificates, settings.own_identity) = (secure.register.clone(), own_identity);
+    settings.certificates = secure.register.clone();
+    settings.own_identity = own_identity;
     settings.shows_process = host.shows_process();
     settings.enable_pprof &= host.shows_process();
+
     if let Some((file, offset)) = &opened.torn_tail {
         tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
     }
@@ -146,6 +141,7 @@ async fn run_member(
     if is_index_discarded {
         tracing::warn!("the index file was damaged or outdated; all segments were read instead, and no data is lost");
     }
+
     host.opened();
     lifecycle_log::starting(config, host.commit(), &settings, is_initialized, discovered.as_ref());
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);
@@ -156,6 +152,7 @@ async fn run_member(
     let edge = Edge::start().map_err(|error| StartError::system("start the edge's threads", error))?;
     let edge = Arc::new(edge);
     host.limit_connections();
+
     let (stop, stopped) = watch::channel(false);
     let handle = running.handle.clone();
     let is_first_start = first_start.is_some();
@@ -168,6 +165,7 @@ async fn run_member(
     if is_initialized {
         boot::log_ignored_flags(config, handle.settings().member_id, handle.view().roster());
     }
+
     for bound in peer_listeners {
         tracing::info!(address = bound.address, "serving peer traffic");
         let secured = secure.peers.clone().filter(|_| bound.is_secure);
@@ -182,6 +180,7 @@ async fn run_member(
         spawn(api::serve_http(endpoint, edge.clone(), handle.clone(), stopped.clone()));
     }
     lifecycle_log::serving(config, &handle);
+
     spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
     spawn(tasks::report_awaited(handle.clone()));
     spawn(tasks::maintain_version(handle.clone()));
@@ -193,11 +192,13 @@ async fn run_member(
     }
     Records::of(config).into_iter().for_each(|records| spawn(records.keep(secure.register.clone())));
     spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
+
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.
     let skips_timeout = is_first_start || handle.view().voters().len() == 1;
     if skips_timeout && config.initial_election_tick_advance {
         running.campaign();
     }
+
     let mut progress = state.subscribe();
     let is_ready = async move { drop(progress.wait_for(|state| state.is_ready).await) };
     let archiver = host.start_archiver(config, &handle, &edge, Box::pin(is_ready));
@@ -225,21 +226,29 @@ async fn run_member(
     };
     let serving = async {
         initial_restore::complete(config, &handle, async || host.record_restore(config).await).await;
+        if let Err(reason) = boot::v2_keys::complete_first_start(config, &handle, &disk).await {
+            return reason;
+        }
+        if is_restored && let Err(reason) = boot::use_restore(config, &handle, &disk).await {
+            return reason;
+        }
         serve_clients(config, &disk, &edge, &running, clients, &stopped, ready).await
     };
+
     let how = tokio::select! {
         error = serving => fail(Failure::FirstStart(error)).await,
         () = host.removed(&running, &disk) => {
-            let replaced = boot::check_replaced(config, &secure.dialer, &disk, &handle).await;
+            let replaced = boot::check_replaced(surveyor, &disk, &handle).await;
             fail(replaced.map_or_else(Failure::FirstStart, |()| Failure::Removed)).await
         }
         error = earlier_run_detected(config, &mut has_run, is_first_start) => fail(Failure::FirstStart(error)).await,
-        error = boot::until_listed_elsewhere(config, &secure.dialer, &handle), if is_first_start => {
+        error = boot::until_listed_elsewhere(surveyor, &handle), if is_first_start => {
             fail(Failure::FirstStart(error)).await
         }
         () = failed(state) => Stop::Now,
         how = requested(request) => how,
     };
+
     lifecycle_log::closing(config, "closing etcd server");
     if let Some(Archiver { stop, task }) = archiver {
         if how == Stop::Gracefully && stop.send(()).is_ok() {
@@ -323,7 +332,7 @@ fn advertised_urls(config: &Config, bound: &[String]) -> Vec<Url> {
     config.advertise_client_urls.iter().map(|url| assigned(url).unwrap_or_else(|| url.clone())).collect()
 }
 
-/// Ignores damage in an early check. [`boot::plan`] finds it again, when a repair can connect to peers.
+/// Ignores damage in an early check. The start finds it again, when a repair can connect to peers.
 fn unless_damaged<T: Default>(checked: Result<T, StartError>) -> Result<T, StartError> {
     if matches!(checked, Err(StartError::Damaged { .. })) { Ok(T::default()) } else { checked }
 }
@@ -362,7 +371,7 @@ async fn earlier_run_detected(
     }
 }
 
-/// Publishes this member, then serves clients. Returns only on failure, with the reason. Earlier connections wait in
+/// Publishes this member, then serves clients. Never returns. Earlier connections wait in
 /// the accept queue, so clients use their other endpoints. A restarted member that finds no quorum accepts them for
 /// diagnosis, as does the successor of a lost member until it votes.
 async fn serve_clients(
@@ -375,12 +384,6 @@ async fn serve_clients(
     ready: impl FnOnce(),
 ) -> StartError {
     let handle = &running.handle;
-    if let Err(reason) = boot::v2_keys::complete_first_start(config, handle, disk).await {
-        return reason;
-    }
-    if let Err(reason) = boot::use_restore(config, handle, disk).await {
-        return reason;
-    }
     spawn(tasks::confirm_history(handle.clone(), disk.clone()));
     spawn(boot::v2_keys::warn_of_keys(handle.clone()));
     let mut published = pin!(async {
@@ -397,6 +400,7 @@ async fn serve_clients(
             spawn(tasks::replicate_revocations(handle.clone()));
         }
     });
+
     if running.has_unconfirmed_restriction {
         tracing::info!(
             "permissions may have changed, or this member may have been removed; clients must wait for a quorum"
@@ -410,10 +414,12 @@ async fn serve_clients(
         () = &mut published => false,
         true = may_diagnose, if !running.has_unconfirmed_restriction => true,
     };
+
     let is_starting = lacks_quorum || tasks::awaits_promotion(handle);
     handle.set_starting(is_starting);
     let is_hidden = watch::Sender::new(is_starting && !config.serve_grpc_without_quorum);
-    let (mut serving, mut announcements) = (tokio::task::JoinSet::new(), Vec::new());
+    let mut serving = tokio::task::JoinSet::new();
+    let mut announcements = Vec::new();
     for (bound, protocols) in listeners {
         announcements.push(lifecycle_log::serving_clients(&bound, protocols));
         let mut endpoint = bound.endpoint(secured, handle.settings().audit.as_ref());
@@ -421,6 +427,7 @@ async fn serve_clients(
         let serve = api::serve(endpoint, protocols, edge.clone(), handle.clone(), stopped.clone());
         serving.spawn(guarded(serve));
     }
+
     if lacks_quorum {
         tracing::warn!(
             advice = "use Quorate's etcdctl; other gRPC clients wait, unless --serve-grpc-without-quorum is set",
@@ -428,6 +435,7 @@ async fn serve_clients(
         );
         published.await;
     }
+
     let show = || {
         handle.set_starting(false);
         is_hidden.send_replace(false);

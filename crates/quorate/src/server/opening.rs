@@ -1,16 +1,13 @@
-//! Binds the ports and opens the data of a member. If that finds damage, the data is repaired and opened again.
+//! Takes a member from its flags to bound ports and open data.
 
+use super::host::Host;
 use super::lifecycle_log;
 use crate::StartError;
 use crate::bind::{self, Bound};
-use crate::boot::{self, Booted, Plan};
+use crate::boot::{self, Booted, Starter, Surveyor};
 use crate::seed::seed;
 use config::{Config, InitialCluster};
-use net::Dialer;
 use syntax::url;
-
-/// One start may finish an interrupted repair and then make another. More damage than that ends the start.
-const REPAIRS_MAX: usize = 2;
 
 /// The bound ports of a member.
 pub(super) struct Listeners {
@@ -22,37 +19,36 @@ pub(super) struct Listeners {
     pub files: bind::Files,
 }
 
-/// Continues with the result of [`boot::plan`]. Dropping the future cancels the start.
+/// `discovered` takes the place of `--initial-cluster`. Dropping the future cancels the start.
 pub(super) async fn open(
-    config: &Config,
-    dialer: &Dialer,
+    surveyor: Surveyor<'_>,
+    host: &dyn Host,
     discovered: Option<&InitialCluster>,
-    plan: Result<Plan, StartError>,
 ) -> Result<(Listeners, Booted), StartError> {
-    let mut opened = attempt(config, dialer, plan).await;
-    for _ in 0..REPAIRS_MAX {
-        let Err(error) = opened else { break };
-        let plan = match boot::repair(config, dialer, error).await? {
-            Some(plan) => Ok(plan),
-            None => boot::plan(config, dialer, discovered.cloned()).await,
-        };
-        opened = attempt(config, dialer, plan).await;
-    }
-    opened
-}
+    let config = surveyor.config;
+    let mut starter = Starter::new(surveyor, discovered)?;
 
-async fn attempt(
-    config: &Config,
-    dialer: &Dialer,
-    plan: Result<Plan, StartError>,
-) -> Result<(Listeners, Booted), StartError> {
-    let plan = plan?;
-    let accepted_members = boot::accepted_members(dialer, &plan).await;
-    // Bind before opening the data, so that a port conflict leaves no files behind.
-    let listeners = listen(config).await?;
-    // A cancelled start ends here. Loading the data cannot be interrupted.
-    tokio::task::yield_now().await;
-    Ok((listeners, boot::boot(config, plan, accepted_members, seed())?))
+    loop {
+        // No peer port is bound yet. A peer that starts at the same time and asks this member then gets "connection
+        // refused", instead of waiting on a port that is not served.
+        let plan = starter.plan(&|restore| host.read_backup(config, restore)).await?;
+
+        // The archive of a cluster that begins with a backup may have that very backup.
+        if let Some(revision) = plan.begins_at.filter(|_| config.initial_restore.is_none()) {
+            let checked = host.check_bootstrap(config, plan.identity.cluster_id, revision).await;
+            checked.map_err(|reason| boot::behind_archive(config, &plan, &reason))?;
+        }
+
+        // Bind before opening the data, so that a port conflict leaves no files behind.
+        let listeners = listen(config).await?;
+        // A cancelled start ends here. Loading the data cannot be interrupted.
+        tokio::task::yield_now().await;
+
+        match boot::boot(config, starter.flags(), plan, seed()) {
+            Ok(booted) => return Ok((listeners, booted)),
+            Err(error) => starter.recover(error)?,
+        }
+    }
 }
 
 async fn listen(config: &Config) -> Result<Listeners, StartError> {

@@ -22,6 +22,7 @@ mod listen;
 mod metrics;
 mod rpc;
 mod status;
+mod waiting;
 
 pub use backups::{set_archive_on_data_disk, set_archive_unencrypted, set_archiver};
 pub use expiry::watch_client_certificates;
@@ -29,3 +30,4 @@ pub use http::debug::profile_page;
 pub use inspection::{can_archive, serve_inspection};
 pub use listen::{Protocols, serve, serve_archiver, serve_http};
 pub use metrics::configure_metrics;
+pub use waiting::serve_waiting;

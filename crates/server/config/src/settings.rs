@@ -246,18 +246,20 @@ fn check_directory(path: &Path) -> Result<(), DataDirError> {
             }),
             Err(_) => Ok(()),
         },
-        Err(error) => {
-            Err(DataDirError { message: format!("cannot access data directory {shown}: {error}"), source: error })
-        }
+        Err(error) => Err(DataDirError {
+            message: format!("cannot access data directory {shown}: {error} (--data-dir)"),
+            source: error,
+        }),
         Ok(found) if !found.is_dir() => Err(DataDirError {
             message: format!("--data-dir {shown} is not a directory"),
             source: std::io::ErrorKind::NotADirectory.into(),
         }),
         Ok(_) => match std::fs::read_dir(path) {
             Ok(_) => Ok(()),
-            Err(error) => {
-                Err(DataDirError { message: format!("failed to list data directory {shown}: {error}"), source: error })
-            }
+            Err(error) => Err(DataDirError {
+                message: format!("failed to list data directory {shown}: {error} (--data-dir)"),
+                source: error,
+            }),
         },
     }
 }

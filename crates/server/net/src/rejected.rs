@@ -56,7 +56,8 @@ pub struct Rejections {
 }
 
 impl Rejections {
-    pub(crate) fn for_clients(audit: Option<audit::Log>) -> Rejections {
+    /// For a client port. Rejections also go to the audit log.
+    pub fn for_clients(audit: Option<audit::Log>) -> Rejections {
         Rejections { audit, ..Rejections::new("rejected connection on client endpoint") }
     }
 

@@ -12,6 +12,7 @@ mod maintenance;
 mod members;
 mod outage;
 mod proposals;
+pub(crate) mod reference;
 mod rejoin;
 mod retry_buffer;
 mod v2_expiry;

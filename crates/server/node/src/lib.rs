@@ -11,6 +11,7 @@
 pub mod access;
 mod halt;
 mod handle;
+mod kept;
 pub mod metrics;
 pub mod repairs;
 mod run;

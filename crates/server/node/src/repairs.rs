@@ -3,7 +3,9 @@
 //! The file has one line for each repair, oldest first: time, kind, folder and cause, separated by tabs. No decision
 //! may depend on it, because an operator may delete it.
 
-use disk::{Disk, OpenMode, OsDisk};
+use disk::{Disk, OpenMode};
+use locks::Mutex;
+use member::Fault;
 use std::io;
 use std::time::SystemTime;
 
@@ -71,29 +73,71 @@ impl Repair {
 }
 
 /// The recorded repairs, oldest first. What cannot be read is skipped.
-pub fn read(disk: &OsDisk) -> Vec<Repair> {
+pub fn read(disk: &dyn Disk) -> Vec<Repair> {
     let mut bytes = Vec::new();
     let _ = disk.open(PATH, OpenMode::Read).and_then(|file| file.read_to_vec(0, FILE_BYTES_MAX, &mut bytes));
     String::from_utf8_lossy(&bytes).lines().filter_map(Repair::parse).collect()
 }
 
-/// Records that acknowledged writes may be lost, and returns the record.
-pub fn possible_loss(disk: &OsDisk, cause: String) -> Repair {
-    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let loss = Repair { time, kind: Kind::PossibleLoss, files: String::new(), cause };
-    if let Err(error) = append(disk, loss.clone()) {
-        tracing::warn!(%error, "cannot write {PATH}; a restart will forget the possible loss");
+/// The record of a running member.
+#[derive(Debug, Default)]
+pub struct Repairs(Mutex<Vec<Repair>>);
+
+impl Repairs {
+    /// Reads the file.
+    pub fn read(disk: &dyn Disk) -> Repairs {
+        Repairs(Mutex::new(read(disk)))
     }
-    loss
+
+    /// All repairs, oldest first.
+    pub(crate) fn list(&self) -> Vec<Repair> {
+        self.0.lock().clone()
+    }
+
+    /// Records that acknowledged writes may be lost, and returns the time of that record.
+    pub fn add_loss(&self, disk: &dyn Disk, cause: String) -> u64 {
+        let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let loss = Repair { time, kind: Kind::PossibleLoss, files: String::new(), cause };
+        if let Err(error) = append(disk, loss.clone()) {
+            tracing::warn!(%error, "cannot write {PATH}; a restart will forget the possible loss");
+        }
+
+        let mut repairs = self.0.lock();
+        if repairs.len() >= REPAIRS_MAX {
+            repairs.remove(0);
+        }
+        repairs.push(loss);
+        time
+    }
+
+    /// Removes one possible loss that was recorded at `time`.
+    pub(crate) fn withdraw_loss(&self, disk: &dyn Disk, time: u64) -> Result<(), Fault> {
+        let mut recorded = read(disk);
+        remove_loss(&mut recorded, time);
+        write(disk, &recorded).map_err(|source| Fault::File { path: PATH.to_owned(), source })?;
+
+        remove_loss(&mut self.0.lock(), time);
+        Ok(())
+    }
+}
+
+fn remove_loss(repairs: &mut Vec<Repair>, time: u64) {
+    if let Some(at) = repairs.iter().position(|repair| repair.kind == Kind::PossibleLoss && repair.time == time) {
+        repairs.remove(at);
+    }
 }
 
 /// Adds a repair durably, and drops the oldest one if the record is full.
 ///
 /// # Errors
 /// If a disk operation fails. The earlier repairs remain.
-pub fn append(disk: &OsDisk, repair: Repair) -> io::Result<()> {
+pub fn append(disk: &dyn Disk, repair: Repair) -> io::Result<()> {
     let mut repairs = read(disk);
     repairs.push(repair);
+    write(disk, &repairs)
+}
+
+fn write(disk: &dyn Disk, repairs: &[Repair]) -> io::Result<()> {
     let text: String = repairs[repairs.len().saturating_sub(REPAIRS_MAX)..].iter().map(Repair::line).collect();
     let (dir, new) = (disk::parent(PATH), format!("{PATH}.tmp"));
     disk.create_dir(dir)?;

@@ -1,8 +1,10 @@
 //! The settings of a running member.
 
-use crate::repairs::Repair;
+use crate::repairs::Repairs;
+use locks::Mutex;
 use member::ids::MemberId;
-use std::sync::{Arc, OnceLock};
+use proto::quoratepb::KeptCopies;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The immutable settings that the edge needs.
@@ -16,10 +18,10 @@ pub struct Settings {
     pub restore_token: String,
     /// `--name`
     pub name: String,
-    /// The repairs of its data up to this start, oldest first.
-    pub repairs: Vec<Repair>,
-    /// Set if the member stops waiting for its peers to settle a torn tail. It follows `repairs` in their record.
-    pub possible_loss: Arc<OnceLock<Repair>>,
+    /// The repairs of its data, and the possible losses.
+    pub repairs: Arc<Repairs>,
+    /// The latest measurement of the copies in its data directory.
+    pub kept: Arc<Mutex<KeptCopies>>,
     /// `--audit-log`
     pub audit: Option<telemetry::audit::Log>,
     /// What `doctor --production` examines, without the state of authentication.

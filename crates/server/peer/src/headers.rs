@@ -21,8 +21,8 @@ const VERSIONS_HEADER: &str = "x-quorate-versions";
 /// In the response that opens a stream: a number that differs at each start of the sender.
 pub(super) const PROCESS_HEADER: &str = "x-quorate-process";
 
-/// The [`HistorySummary`] of the sender. It is in the requests that carry raft's messages or ask for the hash chain, in their
-/// responses, and in that with the member list.
+/// The [`HistorySummary`] of the sender. It is in the requests that carry raft's messages or ask for the hash chain, in
+/// their responses, and in that with the member list.
 const SUMMARY_HEADER: &str = "x-quorate-history";
 
 pub(super) fn set_summary(headers: &mut HeaderMap, summary: &HistorySummary) {

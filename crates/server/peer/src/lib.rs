@@ -84,8 +84,8 @@ pub use local::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
     SnapshotWriter,
 };
-pub use membership::{Cluster, FetchError, Versions, fetch_cluster, fetch_versions};
-pub use rejoin::{fetch_removed, request_rejoin, try_fetch_removed};
+pub use membership::{Cluster, FetchError, fetch_cluster, fetch_versions};
+pub use rejoin::{fetch_removed, request_rejoin};
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use net::inline_poll::{self, InlineConnection};

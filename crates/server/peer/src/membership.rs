@@ -2,6 +2,7 @@
 
 use member::history::HistorySummary;
 use member::ids::MemberId;
+use member::start::Versions;
 use net::{Dialer, http_client};
 use std::time::Duration;
 use store::roster::{self, Member};
@@ -51,15 +52,6 @@ pub async fn fetch_cluster(dialer: &Dialer, url: &str, timeout: Duration) -> Res
         list.iter().map(|one| roster::member_from_json(one.get().as_bytes())).collect();
     let members = members.map_err(|error| FetchError::Invalid(error.to_string()))?;
     Ok(Cluster { id, members, summary: super::headers::summary(response.headers()) })
-}
-
-/// The versions that a member reports.
-#[derive(Clone, Copy, Debug)]
-pub struct Versions {
-    /// The version of its program.
-    pub server: Version,
-    /// The cluster version that it has applied, if any.
-    pub cluster: Option<Version>,
 }
 
 /// Fetches the versions from a peer URL. Returns `None` if there is no valid response.

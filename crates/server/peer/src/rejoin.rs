@@ -76,13 +76,8 @@ fn to_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("numbers and strings always serialize")
 }
 
-/// The ids that the peer at `url` knows as removed. Empty if there is no valid response.
-pub async fn fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Vec<MemberId> {
-    try_fetch_removed(dialer, url, timeout).await.unwrap_or_default()
-}
-
-/// Like [`fetch_removed`], but `None` if there is no valid response, as from etcd.
-pub async fn try_fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Option<Vec<MemberId>> {
+/// The ids that the peer at `url` knows as removed. `None` if there is no valid response, as from etcd.
+pub async fn fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Option<Vec<MemberId>> {
     let ids: Vec<u64> =
         serde_json::from_slice(http_client::get(dialer, url, REMOVED_PATH, timeout).await.ok()?.body()).ok()?;
     Some(ids.into_iter().map(MemberId).collect())

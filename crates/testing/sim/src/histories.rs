@@ -1,9 +1,9 @@
 //! A small world in which an operator makes mistakes, on any number of members.
 //!
-//! It runs the real policy of starts, repairs, rejoins and histories, and mirrors how the crates `etcd`, `node` and
-//! `peer` call it. Messages arrive at once and disks never fail, so a case takes milliseconds. That makes it affordable
-//! to [explore] every order of a few [events](Event), besides [random] longer ones and changes of the
-//! [size](sizes).
+//! It runs the real decision of a start, and the real policy of repairs, rejoins and histories. It only carries their
+//! steps out, as the crates `quorate`, `node` and `peer` do. Messages arrive at once and disks never fail, so a case
+//! takes milliseconds. That makes it affordable to [explore] every order of a few [events](Event), besides [random]
+//! longer ones and changes of the [size](sizes).
 //!
 //! ```text
 //!   explore, random, sizes ─▶ operator ─▶ world ─▶ start, links, tasks ─▶ process
@@ -24,6 +24,8 @@ mod record;
 mod rules;
 pub mod sizes;
 mod start;
+mod start_rules;
+mod survey;
 mod tasks;
 mod trail;
 mod world;

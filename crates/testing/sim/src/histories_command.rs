@@ -13,7 +13,7 @@ const EXAMPLES_MAX: usize = 4;
 
 /// Returns `None` if the arguments are invalid.
 pub fn run(mut args: &[&str], from: u64) -> Option<ExitCode> {
-    let mutant = Mutant::ALL.into_iter().find(|mutant| args.last() == Some(&format!("{mutant:?}").as_str()));
+    let mutant = Mutant::all().find(|mutant| args.last() == Some(&mutant.name().as_str()));
     if mutant.is_some() {
         args = &args[..args.len() - 1];
     }

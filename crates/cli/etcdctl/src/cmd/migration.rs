@@ -34,7 +34,8 @@ The exit code is 0 if it is safe to stop one more member, and 1 if it is not.
             long: "\
 Raises the cluster version to 3.7. Quorate keeps a version of 3.5 or 3.6 until then, so that etcd of that version can
 rejoin the cluster and restore its backups. This command ends that. It is refused while a member is older or
-unreachable, or a downgrade is in progress. With authentication, it needs the role root.
+unreachable, the members have different keys, or a downgrade is in progress. With authentication, it needs the role
+root.
 ",
             ..CommandSpec::new("finish", "Raises the cluster version to 3.7").without_arguments()
         },
@@ -55,7 +56,9 @@ pub async fn status(matches: &ArgMatches) -> Result<()> {
 pub async fn finish(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     check_format(&session)?;
-    let version = match session.timed().downgrade_enable(FINISH_MIGRATION).await {
+    // The members compare their keys first.
+    let timeout = session.given_timeout(matches).unwrap_or(survey::HASH_TIMEOUT);
+    let version = match session.timed().with_timeout(Some(timeout)).downgrade_enable(FINISH_MIGRATION).await {
         Ok(response) => response.version,
         Err(error) if error.has_message("etcdserver: wrong downgrade target version format") => {
             let text = "the endpoint runs etcd, or a build of Quorate without this command; nothing was changed. \

@@ -6,7 +6,7 @@ use cmdline::fail::troubles;
 use inspect::{measure_clock, members_of, observe, seconds};
 use proto::etcdserverpb::{MemberListRequest, MemberListResponse, StatusResponse};
 use proto::quoratepb::{Certificate, MemberSurvey, Observation, SurveyRequest};
-use quorate_client::{Client, Code, Error, ErrorKind};
+use quorate_client::{Client, Code, Error, ErrorKind, Trouble};
 use tokio::time::Instant;
 
 /// The client redials until its deadline, and has no event for a failed connection. It is polled at this interval.
@@ -72,9 +72,15 @@ async fn with_etcds_api(
     status_and_list: impl Future<Output = quorate_client::Result<(StatusResponse, Option<MemberListResponse>)>>,
 ) -> quorate_client::Result<Answer> {
     let sent = now();
-    let page = async { (client.metrics_page().await, now()) };
+    let page = async { (client.metrics_or_wait().await, now()) };
     let ((page, received), status) = tokio::join!(page, status_and_list);
     let (status, list) = match (status, &page) {
+        (_, Ok(page)) if page.is_waiting => {
+            return Err(Error::timed_out(vec![Trouble::unanswered(
+                client.endpoints().concat(),
+                page.text.trim().to_owned(),
+            )]));
+        }
         (Ok((status, list)), _) => (Some(status), list),
         (Err(_), Ok(page)) if page.text.contains("etcd_server_id") => (None, None),
         (Err(error), _) => return Err(error),

@@ -6,6 +6,7 @@
 //! The file has five little-endian u64 and their CRC-32C: member id, cluster id, index, term and flags. It is
 //! overwritten in place, within one sector.
 
+use super::open_error::OpenError;
 use super::repair::stop;
 use crate::Fault;
 use crate::dirs::{LOG, PROGRESS, STOPPED, STORE};
@@ -124,23 +125,25 @@ pub fn yield_to_stop(disk: &dyn Disk) -> Result<bool, Fault> {
 /// id is exempt, because its cluster has the data. Returns a warning instead if the lost entries were never synced.
 ///
 /// # Errors
-/// [`Fault::Incomplete`] for such a directory, or if a disk operation fails.
-pub fn check_logs_exist(disk: &dyn Disk, identity: Identity, joins: bool) -> Result<Option<String>, Fault> {
+/// [`OpenError::LogsLost`] for such a directory, or if a disk operation fails.
+pub fn check_logs_exist(disk: &dyn Disk, identity: Identity, joins: bool) -> Result<Option<String>, OpenError> {
     if files::exists(disk, crate::dirs::SETTING_ASIDE)? || Log::exists(disk, LOG)? || Store::exists(disk, STORE)? {
         return Ok(None);
     }
+
     let (path, owner, (index, _), is_binding) = match (stop::read(disk)?, Progress::read(disk)?) {
         (Some(stop), _) => (STOPPED, stop.identity, stop.applied, true),
         (None, Some(progress)) => (PROGRESS, progress.identity, progress.applied, progress.is_binding(disk)),
         (None, None) => return Ok(None),
     };
+
     let loss = format!("{LOG} and {STORE} have no data, but {path} records index {index}");
     match (joins && owner != identity, is_binding) {
         (true, _) => Ok(None),
         (false, false) => Ok(Some(loss)),
         (false, true) => {
             let choices = "Put the files back, restore a backup, or move the directory `member` aside to begin empty";
-            Err(Fault::incomplete(LOG, format!("{loss}. {choices}")))
+            Err(OpenError::LogsLost(format!("{loss}. {choices}")))
         }
     }
 }

@@ -140,7 +140,12 @@ fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Re
     crate::log::dropped::keep(disk, &dropped)?;
     // The next steps make the log look whole, so any doubt about its end must be recorded first.
     let was_flush = super::tail::before_repair(disk)?;
+    if kind == Kind::WalWithoutEnd {
+        super::tail::mark(disk)?;
+    }
+
     let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;
+
     if let Some(log) = log {
         if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
             // The new log lacks the entries of the prefix, which a crashed process may have left unsynced. A power loss
@@ -151,19 +156,23 @@ fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Re
         let replaced = Log::supersede(disk, dirs::LOG, &log)?;
         archive.take_if(disk, dirs::LOG, |name| replaced.contains(&format!("{}/{name}", dirs::LOG)))?;
     }
+
     let (mut log, mut recovered) = Log::open(disk, dirs::LOG, 0)?;
-    if kind != Kind::Wal {
+    if matches!(kind, Kind::StoreFromLog | Kind::StoreFromPeer) {
         cut_store(disk, &archive, prefix.as_ref(), &lineage)?;
     }
+
     let resident_bytes = settings.resident_bytes.min(RESIDENT_BYTES_MAX);
     let open = if prefix.is_some() { Store::open } else { Store::create };
     let mut store = open(disk, dirs::STORE, store::Settings { resident_bytes, accepted_members, ..settings.clone() })?;
     check(disk, &store, &recovered)?;
     install_pending(disk, &mut store, &recovered)?;
+
     // Later entries stay in the log, but are not applied: a leader may still replace them.
     recovered.entries.retain(|entry| entry.index <= commit.max(recovered.hard_state.commit));
     force_new::apply(&mut store, &recovered.entries)?;
     let applied = store.sync()?;
+
     // The next start would take a file without preallocated space for one that was cut.
     log.preallocate(crate::limits::LOG_SEGMENT_BYTES);
     super::tail::mark_if_cut(disk, &log, was_flush)?;
@@ -196,6 +205,6 @@ fn cut_store(disk: &dyn Disk, archive: &Archive, prefix: Option<&Prefix>, repair
 
 fn parse_marker(marker: &[u8]) -> Option<(Kind, String)> {
     let (name, cause) = str::from_utf8(marker).ok()?.strip_suffix('\n')?.split_once(' ')?;
-    let mut kinds = [Kind::StoreFromLog, Kind::StoreFromPeer, Kind::Wal].into_iter();
+    let mut kinds = [Kind::StoreFromLog, Kind::StoreFromPeer, Kind::Wal, Kind::WalWithoutEnd].into_iter();
     Some((kinds.find(|kind| format!("{kind:?}") == name)?, cause.to_owned()))
 }

@@ -1,17 +1,41 @@
 //! What a member remembers if its write-ahead log may have lost its end.
 //!
-//! A start truncates a torn tail, after which the log looks whole. An empty marker therefore precedes the truncation.
+//! A start truncates a torn tail, after which the log looks whole. A marker therefore precedes the truncation.
 //! `member/tail-in-doubt` lasts until the peers [settle](raft::Doubt) the doubt. If they do not, or there are none, it
-//! becomes `member/possible-loss`, which only a salvage reads.
+//! becomes `member/possible-loss`. That lasts until all voters were checked, and a salvage reports it.
+//!
+//! The marker is empty, or has the seconds that the member has waited. The fields of [`Unchecked`] may follow them.
+//! Older builds never read it.
 
+use super::open_error::OpenError;
 use super::progress::Progress;
 use super::repair::stop;
 use crate::dirs::{LOG, POSSIBLE_LOSS, PROGRESS, TAIL_IN_DOUBT};
-use crate::ids::{Index, Term};
+use crate::ids::{Index, MemberId, Term};
 use crate::log::{self, Log, Recovered, Unopened};
 use crate::{Fault, files};
 use disk::Disk;
 use raft::Doubt;
+use std::time::Duration;
+
+/// A doubt that the peers must settle.
+pub(super) struct Unsettled {
+    /// An entry that is known to be committed, or zeros.
+    pub committed: (Index, Term),
+    /// How long earlier runs have waited.
+    pub waited: Duration,
+}
+
+/// A wait that has ended without some voters. Nothing was lost if none of them turns out to have later entries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unchecked {
+    /// When it has ended, in seconds since 1970.
+    pub time: u64,
+    /// An index that the log still had, and that was committed. A lost write may have replaced any later entry.
+    pub committed: Index,
+    /// The other voters at that time. One that has replaced them knows nothing of their entries.
+    pub voters: Vec<MemberId>,
+}
 
 /// What a start knows about the end of the log.
 pub(super) struct Tail {
@@ -28,14 +52,15 @@ pub(super) struct Tail {
 
 impl Tail {
     /// Changes nothing. Fails as [`check`] does if the logs have gone back to a time without other voters.
-    pub fn examine(disk: &dyn Disk, log: &Unopened, is_only_voter: bool, is_forced: bool) -> Result<Tail, Fault> {
-        let (recovered, end) = (&log.recovered, log.recovered.end());
+    pub fn examine(disk: &dyn Disk, log: &Unopened, is_only_voter: bool, is_forced: bool) -> Result<Tail, OpenError> {
+        let recovered = &log.recovered;
         let (record, loss) = Progress::missing_from(disk, recovered)?.unzip();
         if is_only_voter && !is_forced {
             check(disk, recovered, OnlyVoter::Now)?;
         }
+
         let stop = stop::of(disk, recovered)?;
-        let is_torn = stop.map_or(recovered.torn_tail.is_some(), |stop| end.0 < stop.applied.0);
+        let is_torn = stop.map_or(recovered.torn_tail.is_some(), |stop| recovered.end().0 < stop.applied.0);
         Ok(Tail {
             is_suspect: is_torn || record.is_some(),
             is_flush: stop.is_none() && log.is_flush(),
@@ -55,16 +80,18 @@ impl Tail {
         Ok(self.is_flush && log.is_preallocated()?)
     }
 
-    /// Returns the arguments for [`raft::Raft::doubt_tail`], if the member must wait for its peers.
-    pub fn after_resume(&self, disk: &dyn Disk, log: &Log) -> Result<Option<(Index, Term)>, Fault> {
+    /// Returns the doubt, if the member must wait for its peers.
+    pub fn after_resume(&self, disk: &dyn Disk, log: &Log) -> Result<Option<Unsettled>, Fault> {
         mark_if_cut(disk, log, self.is_flush)?;
         if !files::exists(disk, TAIL_IN_DOUBT)? {
             return Ok(None);
         }
-        if !self.is_only_voter {
-            return Ok(Some(self.missing.unwrap_or_default()));
+        if self.is_only_voter {
+            return conclude(disk, Doubt::Abandoned(Index(0))).map(|()| None);
         }
-        conclude(disk, Doubt::Abandoned(Index(0))).map(|()| None)
+
+        let waited = numbers(disk, TAIL_IN_DOUBT).first().copied().unwrap_or(0);
+        Ok(Some(Unsettled { committed: self.missing.unwrap_or_default(), waited: Duration::from_secs(waited) }))
     }
 }
 
@@ -78,11 +105,10 @@ pub(super) enum OnlyVoter {
 }
 
 /// Refuses a log that ends before `member/progress`, if the member was or is the only voter.
-pub(super) fn check(disk: &dyn Disk, log: &Recovered, only_voter: OnlyVoter) -> Result<(), Fault> {
+pub(super) fn check(disk: &dyn Disk, log: &Recovered, only_voter: OnlyVoter) -> Result<(), OpenError> {
     match Progress::missing_from(disk, log)? {
         Some((record, loss)) if (only_voter == OnlyVoter::Now || record.is_only_voter) && record.is_binding(disk) => {
-            let choices = "Put the current files back, restore a backup, or accept the loss and start once with --force-new-cluster";
-            Err(Fault::incomplete(LOG, format!("{loss}: acknowledged writes are lost. {choices}")))
+            Err(OpenError::lost_end(&loss))
         }
         _ => Ok(()),
     }
@@ -106,7 +132,7 @@ pub(super) fn mark_if_cut(disk: &dyn Disk, log: &Log, was_flush: bool) -> Result
     if was_flush && log.is_preallocated()? { mark(disk) } else { Ok(()) }
 }
 
-fn mark(disk: &dyn Disk) -> Result<(), Fault> {
+pub(super) fn mark(disk: &dyn Disk) -> Result<(), Fault> {
     if !files::exists(disk, TAIL_IN_DOUBT)? {
         return files::write(disk, TAIL_IN_DOUBT, b"");
     }
@@ -114,7 +140,71 @@ fn mark(disk: &dyn Disk) -> Result<(), Fault> {
     disk.sync_dir(disk::parent(TAIL_IN_DOUBT)).map_err(files::at(TAIL_IN_DOUBT))
 }
 
-/// Records how a doubt has ended. Until then, a restart begins the wait again.
+/// Records how long the member has waited, so that a restart does not prolong the wait.
+///
+/// # Errors
+/// If a disk operation fails. The call can be repeated.
+pub fn record_wait(disk: &dyn Disk, seconds: u64) -> Result<(), Fault> {
+    write_numbers(disk, [seconds])
+}
+
+/// Records whom a wait has missed, unless checking them would prove nothing. `last` is the end of the log at the start.
+/// Call this before [`conclude`].
+///
+/// # Errors
+/// If a disk operation fails. The call can be repeated.
+pub fn record_unchecked(disk: &dyn Disk, waited_seconds: u64, last: Index, unchecked: &Unchecked) -> Result<(), Fault> {
+    let is_loss_known = Progress::read(disk)?.is_some_and(|progress| progress.applied.0 > last);
+    // The marker of an earlier doubt is about to be replaced, and must not be removed with this one.
+    if is_loss_known || files::exists(disk, POSSIBLE_LOSS)? {
+        return Ok(());
+    }
+
+    let voters = unchecked.voters.iter().map(|id| id.0);
+    write_numbers(disk, [waited_seconds, unchecked.time, unchecked.committed.0].into_iter().chain(voters))
+}
+
+/// That record, once the wait is concluded.
+pub fn unchecked(disk: &dyn Disk) -> Option<Unchecked> {
+    match numbers(disk, POSSIBLE_LOSS)[..] {
+        [_, time, committed, ref voters @ ..] if !voters.is_empty() => Some(Unchecked {
+            time,
+            committed: Index(committed),
+            voters: voters.iter().copied().map(MemberId).collect(),
+        }),
+        _ => None,
+    }
+}
+
+/// Whether a doubt has not been concluded yet.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn is_in_doubt(disk: &dyn Disk) -> Result<bool, Fault> {
+    files::exists(disk, TAIL_IN_DOUBT)
+}
+
+/// Removes the marker of a possible loss, because all voters were checked.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn all_checked(disk: &dyn Disk) -> Result<(), Fault> {
+    files::remove(disk, POSSIBLE_LOSS)
+}
+
+fn write_numbers(disk: &dyn Disk, numbers: impl IntoIterator<Item = u64>) -> Result<(), Fault> {
+    let words: Vec<String> = numbers.into_iter().map(|number| number.to_string()).collect();
+    files::replace(disk, TAIL_IN_DOUBT, format!("{}\n", words.join(" ")).as_bytes())
+}
+
+/// The contents of a marker. One that cannot be read counts as empty, which proves the least.
+fn numbers(disk: &dyn Disk, path: &str) -> Vec<u64> {
+    let bytes = files::read(disk, path).unwrap_or_default();
+    let words = String::from_utf8_lossy(&bytes);
+    words.split_whitespace().map(str::parse).collect::<Result<_, _>>().unwrap_or_default()
+}
+
+/// Records how a doubt has ended. Until then, a restart continues the wait.
 ///
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
@@ -144,7 +234,7 @@ pub fn possible_loss(disk: &dyn Disk, log: &Recovered) -> Result<Option<String>,
 
 /// Whether a start has found that the log may have lost entries, and no peer has shown otherwise.
 pub(crate) fn is_unsettled(disk: &dyn Disk) -> Result<bool, Fault> {
-    Ok(files::exists(disk, TAIL_IN_DOUBT)? || files::exists(disk, POSSIBLE_LOSS)?)
+    Ok(is_in_doubt(disk)? || files::exists(disk, POSSIBLE_LOSS)?)
 }
 
 /// Removes what describes a log that is gone.

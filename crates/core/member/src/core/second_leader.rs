@@ -1,8 +1,8 @@
 //! Protects a member from a second leader of a term, until the summaries show that leader's history.
 //!
-//! Members that were restored again or rolled back can repeat a term whose entries a survivor has committed. Their summaries
-//! show that only after their first request, and are compared only now and then. Meanwhile raft would take equal indexes
-//! and terms for equal entries, and append to the survivor's log.
+//! Members that were restored again or rolled back can repeat a term whose entries a survivor has committed. Their
+//! summaries show that only after their first request, and are compared only now and then. Meanwhile raft would take
+//! equal indexes and terms for equal entries, and append to the survivor's log.
 //!
 //! The first append of such a leader has a lower commit index than the survivor has in that term. Otherwise only a late
 //! message has, so this is no proof, and appends are only delayed.

@@ -46,6 +46,17 @@ pub struct Status {
     pub lease_extension: Millis,
     /// Whether the log may lack acknowledged entries. When the wait ends, the driver calls `boot::tail::conclude`.
     pub doubt: raft::Doubt,
+    /// How long that wait has lasted.
+    pub doubt_time: DoubtTime,
+}
+
+/// The two parts of `--torn-tail-timeout`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DoubtTime {
+    /// In this run and in earlier ones.
+    pub waited_seconds: u64,
+    /// Until the member continues without the other voters.
+    pub seconds_left: u64,
 }
 
 impl Status {

@@ -92,7 +92,8 @@ pub fn pattern(disk: &dyn Disk) -> Result<Option<String>, Fault> {
 /// If it is damaged, or is another kind of file.
 pub fn decode(path: &str, bytes: &Bytes, mut visit: impl FnMut(Entry)) -> Result<(), Fault> {
     let Some((content, checksum)) = bytes.split_last_chunk().filter(|(content, _)| content.starts_with(MAGIC)) else {
-        return Err(Fault::Mismatch(format!("{path} has no dropped entries: name the files {DROPPED}*")));
+        let advice = format!("name the files {DROPPED}*, as a member has written them");
+        return Err(Fault::Mismatch(format!("{path} has no dropped entries: {advice}")));
     };
     let mut rest = bytes.slice(MAGIC.len()..);
     while let Some(length) = rest.try_get_u32_le().ok().filter(|length| *length as usize <= rest.len())

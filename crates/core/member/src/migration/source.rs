@@ -68,10 +68,15 @@ impl Source {
     /// # Errors
     /// If the files cannot be read, are damaged, or do not belong together.
     pub fn read(disk: &dyn Disk, learners_max: usize) -> Result<Source, Fault> {
-        let outline = Outline::read(disk)?;
+        let mut outline = Outline::read(disk)?;
         let (database, stored) = newest_database(disk, outline.snapshot_index())?;
         let applied = stored.applied;
+        if outline.last() < applied {
+            // A running etcd has gone on meanwhile. Only a log that was read after the database can be called stale.
+            outline = Outline::read(disk)?;
+        }
         check_not_stale(&outline, &stored)?;
+
         let base = newest_v2_store(disk, &outline, applied)?;
         let from = base.as_ref().map_or(applied, |(index, _)| *index);
         let (history, entries) = log::entries(disk, from, applied)?;

@@ -10,9 +10,8 @@
 //!   the data.
 
 use super::requester::is_bootstrap;
-use crate::boot::repair::{Contents, set_aside};
-use crate::history::unconfirmed;
-use crate::ids::MemberId;
+use crate::boot::repair::set_aside;
+use crate::history::{HistorySummary, unconfirmed};
 use crate::log::Log;
 use crate::{Fault, dirs, files};
 use disk::{Disk, Overlay};
@@ -25,18 +24,20 @@ pub fn is_outgrown(roster: &Roster, listed: &[Member]) -> bool {
         && roster.members().all(|member| listed.iter().any(|it| it.id == member.id))
 }
 
-/// Sets the files of an [outgrown](is_outgrown) first start aside, and returns their new path. Changes nothing if they
-/// hold more than a bootstrap.
+/// Whether the member has begun a cluster, and its files, with these `summaries`, hold nothing but that bootstrap.
+pub(crate) fn holds_only_bootstrap(disk: &dyn Disk, summaries: &[HistorySummary]) -> Result<bool, Fault> {
+    let (_, log) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
+    let is_founder = unconfirmed::minutes(disk)?.is_some();
+    let has_voted = log.hard_state.term > FOUNDING_TERM;
+    Ok(is_founder && !has_voted && is_bootstrap(summaries))
+}
+
+/// Sets the files of an [outgrown](is_outgrown) first start aside, and returns their new path.
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn abandon_bootstrap(disk: &dyn Disk, id: MemberId) -> Result<Option<String>, Fault> {
-    let (_, log) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
-    let is_founder = unconfirmed::minutes(disk)?.is_some();
-    if !is_founder || log.hard_state.term > FOUNDING_TERM || !is_bootstrap(&Contents::read(disk)?.summaries(id)) {
-        return Ok(None);
-    }
+pub fn abandon_bootstrap(disk: &dyn Disk) -> Result<String, Fault> {
     // Without the logs, this record would look like a loss of data.
     files::remove(disk, dirs::PROGRESS)?;
-    set_aside(disk).map(Some)
+    set_aside(disk)
 }

@@ -120,8 +120,9 @@ pub enum Objection {
     },
 }
 
-/// Ask this before files are replaced. `own` are the [summaries of the member's files](crate::boot::repair::Contents::summaries),
-/// and `peers` those that members of its cluster have shown. One peer suffices, because it may be the one that leads.
+/// Ask this before files are replaced. `own` are the [summaries of the member's
+/// files](crate::boot::repair::Contents::summaries), and `peers` those that members of its cluster have shown. One peer
+/// suffices, because it may be the one that leads.
 pub fn objection(own: &[HistorySummary], peers: &[HistorySummary]) -> Option<Objection> {
     if own.first().is_some_and(|summary| summary.is_unused_restore || summary.lineage.is_fresh_restore()) {
         return Some(Objection::Restored);

@@ -44,11 +44,25 @@ pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
                       cluster\" in the manual. Otherwise start them, on their machines";
         let summary = "there is no quorum, so writes and linearizable reads fail".to_owned();
         vec![finding("no-quorum", Critical, summary, evidence, (advice, START))]
+    } else if let Some((member, _)) = cluster.observed().find(|(_, it)| !it.waiting.is_empty()) {
+        let summary = format!("there is no leader, because {} waits for other members", member.name);
+        vec![finding("no-leader", Critical, summary, evidence, ("Start them, on their machines", START))]
     } else {
         let advice = "An election takes a few seconds. If this lasts, read the log of a member";
         let summary = "there is no leader, so writes and linearizable reads fail".to_owned();
         vec![finding("no-leader", Critical, summary, evidence, (advice, READ_LOG))]
     }
+}
+
+/// A first start has a finding of its own.
+pub(super) fn waits(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let waiting = cluster.observed().filter(|(_, it)| !it.waiting.is_empty() && it.awaited.is_empty());
+    let of = |(member, it): (&MemberSurvey, &Observation)| {
+        let summary = format!("{} does not vote yet", member.name);
+        let advice = "Wipe no member, because one that is down may have the last writes. Start them, on their machines";
+        finding("waiting", Warning, summary, format!("it is {}", it.waiting), (advice, START))
+    };
+    waiting.map(of).collect()
 }
 
 /// The loss of a voter is serious if the cluster cannot lose another.

@@ -219,7 +219,11 @@ pub(super) fn first_starts(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |(member, it): (&MemberSurvey, &Observation)| {
         let names: Vec<String> = it.awaited.iter().map(|id| cluster.name(*id)).collect();
         let summary = format!("{} has no data, and waits for {} before it begins a cluster", member.name, list(&names));
-        let evidence = "all initial members must confirm that it has never run".to_owned();
+        let evidence = match it.waiting.as_str() {
+            // An older build tells only the members.
+            "" => "all initial members must confirm that it has never run".to_owned(),
+            wait => format!("it is {wait}"),
+        };
         let advice = "Start them with the data that they have: it may be the last copy. On their machines";
         finding("first-start", Warning, summary, evidence, (advice, "systemctl start etcd"))
     };

@@ -1,13 +1,25 @@
-//! The finding about members that have repaired their data, or may have lost some.
+//! The findings about members that have repaired their data, may have lost some, or keep copies of it.
 
-use proto::quoratepb::finding::Severity::Warning;
+use std::collections::BTreeMap;
+
+use proto::quoratepb::finding::Severity::{Note, Warning};
 use proto::quoratepb::{Finding, MemberSurvey, Observation, Repair};
 
 use super::cluster::{Cluster, finding};
-use crate::words::{count, duration};
+use crate::words::{count, duration, list};
 
 /// How long a repair is reported. The alert `EtcdMemberRepaired` lasts as long.
 const REPORTED_SECONDS: f64 = 86_400.0;
+
+/// Copies are reported from this size on. A change of the leader under ordinary writes leaves a few kilobytes.
+const KEPT_BYTES_MIN: u64 = 16 << 20;
+/// The kinds of copies that may hold a lost write, and how to read each. The files from before an import or an export
+/// are expected, and the start that makes them says when they can go.
+const KEPT: [(&str, &str); 3] = [
+    ("dropped", "`etcdutl dropped FILE`"),
+    ("damaged", "`etcdutl salvage FOLDER --output FILE`"),
+    ("before-snapshot", "`etcdutl snapshot restore FILE --skip-hash-check`"),
+];
 
 /// The kind of record that reports a loss and no repair.
 const POSSIBLE_LOSS: &str = "possible-loss";
@@ -55,6 +67,34 @@ pub(super) fn recent(cluster: &Cluster<'_>) -> Vec<Finding> {
         Some(finding("repaired", Warning, summary, evidence.join("; "), (&advice, "dmesg --level=err,warn")))
     };
     cluster.observed().filter_map(of).collect()
+}
+
+pub(super) fn kept_copies(cluster: &Cluster<'_>) -> Vec<Finding> {
+    cluster.observed().filter_map(|(member, it)| large_copies(member, &it.kept.as_ref()?.bytes)).collect()
+}
+
+fn large_copies(member: &MemberSurvey, bytes: &BTreeMap<String, u64>) -> Option<Finding> {
+    let mut total = 0_u64;
+    let mut sizes = Vec::new();
+    let mut readers = Vec::new();
+    for (kind, reader) in KEPT {
+        let Some(&size) = bytes.get(kind).filter(|size| **size > 0) else { continue };
+        total = total.saturating_add(size);
+        sizes.push(format!("member/{kind}* has {} MiB", size.div_ceil(1 << 20)));
+        readers.push(format!("{kind}* with {reader}"));
+    }
+    if total < KEPT_BYTES_MIN {
+        return None;
+    }
+
+    let summary = format!("{} keeps large copies of data that it has replaced", member.name);
+    let advice = format!(
+        "They can hold writes that the cluster lacks. Read {}. Then delete them with `rm -r`, or move them elsewhere; the \
+         member may keep running. See \"Copies that a member keeps\" in docs/guides/repair.md. List them in its data directory",
+        list(&readers)
+    );
+    let command = "find member -maxdepth 1 -name 'dropped-*' -o -name 'damaged*' -o -name before-snapshot";
+    Some(finding("kept-copies", Note, summary, sizes.join("; "), (&advice, command)))
 }
 
 fn describe(repair: &Repair, now: f64) -> String {

@@ -8,7 +8,7 @@ use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use net::page::{error, not_found, text};
-use node::{FULL, Handle};
+use node::{Error, FULL, Handle, Unavailable};
 use store::AlarmKind;
 use syntax::go;
 
@@ -45,7 +45,10 @@ impl Check {
             }
             Check::NonLearner if handle.status().is_learner => Err("not supported for learner".to_owned()),
             Check::DiskSpace if handle.is_full() => Err(FULL.to_owned()),
-            Check::LinearizableRead => health::read(handle).await.map_err(|error| error.message().into_owned()),
+            Check::LinearizableRead => match handle.wait() {
+                Some(wait) => Err(format!("{}; {wait}", Error::from(Unavailable::Starting).message())),
+                None => health::read(handle).await.map_err(|error| error.message().into_owned()),
+            },
             // A serializable read only needs a View, which is always available.
             Check::DataCorruption | Check::NonLearner | Check::DiskSpace | Check::SerializableRead => Ok(()),
         }

@@ -23,8 +23,10 @@ pub(super) async fn observe(handle: Handle) -> Observation {
     let comparisons = by_number(handle.comparisons().clone());
     let (other_histories, is_unconfirmed) = (handle.other_histories(), !handle.is_confirmed());
     let awaited = handle.peers().awaited().into_iter().map(|id| id.0).collect();
+    let waiting = handle.wait().map(|wait| wait.to_string()).unwrap_or_default();
+    let kept = Some(handle.settings().kept.lock().clone());
     let read = net::blocking(move || read(&handle)).await;
-    Observation { tls_errors, rejections, comparisons, other_histories, is_unconfirmed, awaited, ..read }
+    Observation { tls_errors, rejections, comparisons, other_histories, is_unconfirmed, awaited, waiting, kept, ..read }
 }
 
 /// A map with the keys of its protobuf message.

@@ -4,6 +4,7 @@
 use super::{Handle, Unavailable};
 use member::core::Status;
 use member::ids::MemberId;
+use member::start::Wait;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -24,6 +25,26 @@ impl Handle {
         }
         self.0.latest_status.load().stall?;
         Some(if self.is_full() { Unavailable::DiskFull } else { Unavailable::Stalled })
+    }
+
+    /// What the start of this member still waits for, if it needs particular members and not merely a quorum.
+    pub fn wait(&self) -> Option<Wait> {
+        let awaited = self.peers().awaited();
+        if !awaited.is_empty() {
+            return Some(Wait::Answers(awaited.into_iter().map(|id| self.name_of(id)).collect()));
+        }
+
+        let status = self.status();
+        let is_in_doubt = status.doubt == raft::Doubt::Waiting && !status.has_live_leader();
+        is_in_doubt.then_some(Wait::Voters { seconds_left: status.doubt_time.seconds_left })
+    }
+
+    /// A member's name, or its id while it has none.
+    pub(crate) fn name_of(&self, id: MemberId) -> String {
+        match self.view().roster().get(id) {
+            Some(member) if !member.name.is_empty() => member.name.clone(),
+            _ => id.hex(),
+        }
     }
 
     /// Sets whether the client port is open although this member has not caught up with a leader since its start.

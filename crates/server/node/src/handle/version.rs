@@ -1,9 +1,12 @@
 //! The cluster version: reading it, the versions of the members, and raising it at an operator's request.
 
+use super::reference::Reference;
 use super::{Error, Handle};
-use peer::Versions;
+use futures_util::future::join_all;
+use member::start::Versions;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::ClusterVersionSetRequest;
+use proto::quoratepb::key_comparison::Outcome;
 use std::time::{Duration, Instant};
 use store::roster::Member;
 use syntax::{Version, version};
@@ -12,6 +15,8 @@ use syntax::{Version, version};
 const APPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The interval at which they are asked meanwhile.
 const APPLY_INTERVAL: Duration = Duration::from_millis(50);
+/// How often the keys are compared before a migration is refused. A compaction or a restart can spoil a comparison.
+const COMPARISONS_MAX: usize = 3;
 
 /// The replicated state that concerns versions.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,7 +31,8 @@ impl Handle {
     /// Raises the cluster version to this server's. Returns when all reachable members have applied it. Idempotent.
     ///
     /// # Errors
-    /// If a downgrade is in progress, or the version must be raised and a member is older or unreachable.
+    /// If a downgrade is in progress, or the version must be raised and a member is older, is unreachable
+    /// or has other keys.
     pub async fn finish_migration(&self) -> Result<Version, Error> {
         let own = Version::parse(version::SERVER).expect("our own version parses").cluster();
         self.linearizable().await?;
@@ -47,9 +53,45 @@ impl Handle {
             if !obstacles.is_empty() {
                 return refuse(obstacles.join("; "));
             }
+            if let Some(obstacle) = self.compare_keys().await? {
+                return refuse(obstacle);
+            }
             self.set_cluster_version(own).await?;
         }
         self.await_version_applied(own).await.map(|()| own)
+    }
+
+    /// Returns the obstacle, unless all members have this one's keys. The finish ends the way back to etcd, whose old
+    /// releases may have diverged.
+    async fn compare_keys(&self) -> Result<Option<String>, Error> {
+        let mut open: Vec<Member> = self.view().roster().members().cloned().collect();
+        open.retain(|member| member.id != self.settings().member_id);
+        let mut obstacle = None;
+
+        for _ in 0..COMPARISONS_MAX {
+            if open.is_empty() {
+                return Ok(None);
+            }
+            let own = Reference::of(self.view()).await.map_err(Error::Other)?;
+            let comparisons = join_all(open.iter().map(|member| own.compare(self, member.id, false))).await;
+
+            let mut unequal = open.into_iter().zip(comparisons).collect::<Vec<_>>();
+            unequal.retain(|(_, comparison)| comparison.outcome() != Outcome::Equal);
+            obstacle = unequal.first().map(|(member, comparison)| match comparison.outcome() {
+                Outcome::Different => format!(
+                    "{} has other keys than {}; `etcdctl doctor` has the next step",
+                    label(member),
+                    self.settings().name
+                ),
+                _ => format!(
+                    "the keys of {} were not compared: {}; repeat the command",
+                    label(member),
+                    comparison.reason
+                ),
+            });
+            open = unequal.into_iter().map(|(member, _)| member).collect();
+        }
+        Ok(obstacle)
     }
 
     async fn await_version_applied(&self, version: Version) -> Result<(), Error> {

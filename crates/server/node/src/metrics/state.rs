@@ -48,12 +48,16 @@ pub(crate) fn refresh(status: &Status, view: &View, settings: &Settings, other_h
     raise(&table.txns, table.txns_applied.get() + table.txns_read.get());
     table.other_histories.set(saturating_i64(other_histories as u64));
     table.last_repair.reset();
+    let recorded = settings.repairs.list();
     for kind in Kind::ALL {
-        let mut repairs =
-            settings.repairs.iter().chain(settings.possible_loss.get()).filter(|repair| repair.kind == kind);
+        let mut repairs = recorded.iter().filter(|repair| repair.kind == kind);
         table.repairs.with_label_values(&[kind.label()]).set(saturating_i64(repairs.clone().count() as u64));
         let (files, time) = repairs.next_back().map_or(("", 0), |last| (&last.files, last.time));
         table.last_repair.with_label_values(&[kind.label(), files]).set(saturating_i64(time));
+    }
+    let kept = settings.kept.lock().bytes.clone();
+    for kind in crate::kept::KINDS {
+        table.kept_bytes.with_label_values(&[kind]).set(kept.get(kind).copied().map_or(0, saturating_i64));
     }
     table.alarms.reset();
     for alarm in view.alarms().iter() {

@@ -21,6 +21,7 @@ pub(super) struct Table {
     pub(super) other_histories: IntGauge,
     pub(super) repairs: IntGaugeVec,
     pub(super) last_repair: IntGaugeVec,
+    pub(super) kept_bytes: IntGaugeVec,
     pub(super) promoted: IntCounter,
     pub(super) not_promoted: IntCounterVec,
     pub(super) snapshot_applying: IntGauge,
@@ -90,6 +91,11 @@ impl Table {
             repairs: registry.gauges(
                 "quorate_recorded_repairs",
                 "The number of repairs of this kind that the data directory records. A restart does not reset it.",
+                &["kind"],
+            ),
+            kept_bytes: registry.gauges(
+                "quorate_kept_copies_bytes",
+                "The size of the copies of replaced data in the data directory, by the first part of their names.",
                 &["kind"],
             ),
             last_repair: registry.gauges(

@@ -112,8 +112,9 @@ impl Fatal {
     }
 
     /// Halts the member if files are replaced or deleted. Returns when the sender of `stop` is dropped.
-    pub fn check_files(&self, stop: &mpsc::Receiver<()>) {
-        if let Some(message) = self.disk.as_ref().and_then(|disk| file_check::run(disk, &self.stopping, stop))
+    pub fn check_files(&self, stop: &mpsc::Receiver<()>, after_check: impl FnMut()) {
+        if let Some(message) =
+            self.disk.as_ref().and_then(|disk| file_check::run(disk, &self.stopping, stop, after_check))
             && self.halt()
         {
             self.report(Halt::FilesLost(message));

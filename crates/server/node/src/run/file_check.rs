@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const MOVED_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Checks the files until the member stops. Returns the message of the failure, if there is one.
-pub fn run(disk: &OsDisk, stopping: &AtomicBool, stop: &Receiver<()>) -> Option<String> {
+pub fn run(disk: &OsDisk, stopping: &AtomicBool, stop: &Receiver<()>, mut after_check: impl FnMut()) -> Option<String> {
     let mut logged: Option<Instant> = None;
     while stop.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let change = find(disk);
@@ -35,6 +35,7 @@ pub fn run(disk: &OsDisk, stopping: &AtomicBool, stop: &Receiver<()>) -> Option<
             None if logged.take().is_some() => tracing::warn!("the data of this member is at its original path again"),
             None => {}
         }
+        after_check();
     }
     None
 }

@@ -4,19 +4,19 @@
 //! No request waits for this thread, and it touches no file while nothing changes.
 
 use super::fail::Fatal;
-use crate::repairs::{self, Repair};
+use crate::repairs::Repairs;
 use arc_swap::ArcSwap;
 use disk::OsDisk;
 use member::Fault;
 use member::boot::progress::{self, Progress};
-use member::boot::tail;
+use member::boot::tail::{self, Unchecked};
 use member::core::Status;
 use member::history::{Lineage, saved};
 use member::ids::Index;
 use member::log::{Identity, dropped};
 use raft::Doubt;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use store::View;
 
@@ -32,8 +32,13 @@ pub struct Context {
     pub view: Arc<ArcSwap<View>>,
     pub status: Arc<ArcSwap<Status>>,
     pub fatal: Fatal,
-    /// See [`Settings::possible_loss`](crate::Settings::possible_loss).
-    pub possible_loss: Arc<OnceLock<Repair>>,
+    pub repairs: Arc<Repairs>,
+    /// The applied index at the start.
+    pub first_applied: Index,
+    /// The wait that the marker of a doubt records.
+    pub waited_seconds: u64,
+    /// Whether `repairs` has the possible loss of this run.
+    pub is_loss_recorded: bool,
     /// Whether the end of a doubt has yet to be recorded.
     pub is_in_doubt: bool,
     /// The last contents of `member/lineage`.
@@ -42,7 +47,10 @@ pub struct Context {
 
 /// Runs until the sender of `stop` is dropped, which must follow the shutdown of Store.
 pub fn drive(mut context: Context, stop: &Receiver<()>) {
-    let (mut written, mut is_failing, mut is_running) = (None, false, true);
+    let mut written = None;
+    let mut is_failing = false;
+    let mut is_running = true;
+
     // The start has removed the record of an orderly stop, so the first update is due at once.
     let mut interval = Duration::ZERO;
     while is_running {
@@ -63,19 +71,13 @@ pub fn drive(mut context: Context, stop: &Receiver<()>) {
 impl Context {
     fn update(&mut self, written: &mut Option<Progress>, is_running: bool) -> Result<(), Fault> {
         if self.is_in_doubt {
-            let doubt = self.status.load().doubt;
-            match doubt {
-                // The record may name an entry that the log lacks, and the next start must still know that.
-                Doubt::Waiting => return Ok(()),
-                Doubt::Settled => {}
-                Doubt::Abandoned(index) => {
-                    let cause = format!("entries after index {index} may be lost with the end of the write-ahead log");
-                    self.possible_loss.get_or_init(|| repairs::possible_loss(&self.disk, cause));
-                }
-            }
-            tail::conclude(&self.disk, doubt)?;
-            self.is_in_doubt = false;
+            self.record_doubt()?;
         }
+        // The record may name an entry that the log lacks, and the next start must still know that.
+        if self.is_in_doubt {
+            return Ok(());
+        }
+
         if !is_running && progress::yield_to_stop(&self.disk)? {
             return Ok(());
         }
@@ -89,5 +91,36 @@ impl Context {
             let _ = dropped::reserve(&self.disk);
         }
         saved::update(&self.disk, &mut self.saved, self.view.load().lineage())
+    }
+
+    /// Records how long the doubt has lasted, or how it has ended.
+    fn record_doubt(&mut self) -> Result<(), Fault> {
+        let status = self.status.load_full();
+        let waited_seconds = status.doubt_time.waited_seconds;
+
+        match status.doubt {
+            Doubt::Waiting => {
+                if waited_seconds > self.waited_seconds {
+                    tail::record_wait(&self.disk, waited_seconds)?;
+                    self.waited_seconds = waited_seconds;
+                }
+                return Ok(());
+            }
+            Doubt::Abandoned(last) if !self.is_loss_recorded => {
+                let cause = format!("entries after index {last} may be lost with the end of the write-ahead log");
+                let time = self.repairs.add_loss(&self.disk, cause);
+                self.is_loss_recorded = true;
+
+                let mut voters = self.view.load().voters();
+                voters.retain(|id| *id != self.identity.member_id);
+                let unchecked = Unchecked { time, committed: self.first_applied.min(last), voters };
+                tail::record_unchecked(&self.disk, waited_seconds, last, &unchecked)?;
+            }
+            Doubt::Abandoned(_) | Doubt::Settled => {}
+        }
+
+        tail::conclude(&self.disk, status.doubt)?;
+        self.is_in_doubt = false;
+        Ok(())
     }
 }

@@ -9,7 +9,7 @@ use super::keeper_loop::KeeperInput;
 use super::reclaim::Reclaim;
 use super::waiters::AllWaiters;
 use crate::metrics::Counted;
-use crate::repairs::{self, Repair};
+use crate::repairs::Repairs;
 use arc_swap::ArcSwap;
 use auth::Tokens;
 use disk::OsDisk;
@@ -20,8 +20,8 @@ use member::ids::RequestId;
 use member::store_driver::{Effect, StoreDriver, Sync};
 use member::{Fault, boot, limits};
 use net::inline_poll;
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use store::auth::AuthChange;
 use store::{IndexWriter, Refusal, Reply, SweepStep, View};
@@ -70,8 +70,8 @@ pub struct Context {
     pub indexes: Sender<IndexWriter>,
     /// The threshold for logging a slow apply (`--warning-apply-duration`).
     pub slow_threshold: Duration,
-    /// See [`Settings::possible_loss`](crate::Settings::possible_loss).
-    pub possible_loss: Arc<OnceLock<Repair>>,
+    /// Records a snapshot that lacks writes of this member.
+    pub repairs: Arc<Repairs>,
 }
 
 /// While jobs keep Store busy and no request waits for the sweeps, a pause is this many times as long as a sweep step.
@@ -215,7 +215,7 @@ impl Worker {
         let keep = || boot::keep_before_snapshot(&context.disk, &driver.store().view(), meta.index);
         let kept = context.fatal.retry_while_full(LogKind::Revisions, keep)?;
         if let Some(cause) = kept.loss() {
-            let _ = context.possible_loss.set(repairs::possible_loss(&context.disk, cause));
+            context.repairs.add_loss(&context.disk, cause);
         }
         log_kept(&context.disk, kept);
         let install = || boot::install(&context.disk, driver.store_mut(), meta);
@@ -451,7 +451,7 @@ mod tests {
             syncs: mpsc::channel().0,
             sweeps: mpsc::channel().0,
             indexes: mpsc::channel().0,
-            possible_loss: Arc::default(),
+            repairs: Arc::default(),
             slow_threshold: Duration::MAX,
         };
         Worker::new(StoreDriver::new(store, MemberId(1), Index(0), SyncRule::after(10_000)), context)

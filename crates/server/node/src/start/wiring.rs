@@ -2,6 +2,7 @@
 
 use super::local::LocalMember;
 use crate::handle::{Parts, RetryBuffer, View, WeakHandle};
+use crate::kept;
 use crate::run::deferred_commits::DeferredCommits;
 use crate::run::fail::{Fatal, OnHalt};
 use crate::run::hub_queue::{self, HubQueue};
@@ -117,10 +118,25 @@ impl Wiring {
         }
     }
 
-    /// Starts the thread that checks the member's files. It exits when the returned sender is dropped.
+    /// Starts the thread that checks the member's files, and measures its copies. It exits when the returned sender is
+    /// dropped.
     pub fn start_file_check(&self) -> io::Result<Sender<()>> {
-        let (fatal, (stop, stopped)) = (self.fatal.clone(), mpsc::channel());
-        spawn("file-check", move || fatal.check_files(&stopped))?;
+        let data_dir = self.disk.root().to_owned();
+        let view = self.view.clone();
+        let copies = self.options.settings.kept.clone();
+        let mut measured: Option<std::time::Instant> = None;
+        let measure = move || {
+            if measured.is_none_or(|at| at.elapsed() >= kept::INTERVAL) {
+                let applied = view.load().applied();
+                let now = kept::measure(&data_dir, applied);
+                *copies.lock() = now;
+                measured = Some(std::time::Instant::now());
+            }
+        };
+
+        let fatal = self.fatal.clone();
+        let (stop, stopped) = mpsc::channel();
+        spawn("file-check", move || fatal.check_files(&stopped, measure))?;
         Ok(stop)
     }
 
@@ -188,7 +204,7 @@ impl Wiring {
             syncs,
             sweeps,
             indexes,
-            possible_loss: self.options.settings.possible_loss.clone(),
+            repairs: self.options.settings.repairs.clone(),
             slow_threshold: self.options.settings.warning_apply_duration,
         };
         let mut rule = SyncRule::after(self.options.snapshot_count);
@@ -210,14 +226,17 @@ impl Wiring {
 
     /// Starts the progress thread. It exits when the returned sender is dropped.
     fn start_progress(&self) -> io::Result<Sender<()>> {
-        let Settings { member_id, cluster_id, ref possible_loss, .. } = self.options.settings;
+        let Settings { member_id, cluster_id, ref repairs, .. } = self.options.settings;
         let context = progress_loop::Context {
             identity: member::log::Identity { member_id, cluster_id },
             disk: self.disk.clone(),
             view: self.view.clone(),
             status: self.latest_status.clone(),
             fatal: self.fatal.clone(),
-            possible_loss: possible_loss.clone(),
+            repairs: repairs.clone(),
+            first_applied: self.view.load().applied(),
+            waited_seconds: self.latest_status.load().doubt_time.waited_seconds,
+            is_loss_recorded: false,
             saved: None,
             is_in_doubt: self.latest_status.load().doubt == raft::Doubt::Waiting,
         };

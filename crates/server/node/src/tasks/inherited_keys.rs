@@ -1,15 +1,17 @@
-//! Compares the keys that the hash chain does not cover: those of an import, a restore or a snapshot.
+//! Compares the keys that the hash chain does not cover: those of an import, a restore or a snapshot, and those of an
+//! old release of etcd.
 //!
 //! After each start, such a member compares HashKV with its peers. A difference is logged and shown by `etcdctl doctor`.
 //! It raises no alarm, because that would stop the writes of a cluster in the middle of its migration or upgrade.
 //!
+//! An old release applies some entries that this member denies. It is therefore compared again after such an entry.
+//!
 //! A member of etcd applies no writes while it hashes. Peers are therefore asked one at a time, and etcd rarely.
 
-mod reference;
-
-use self::reference::{Reference, undecided};
 use super::markers::with_marker;
+use super::old_etcd;
 use crate::handle::Handle;
+use crate::handle::reference::{self, Reference, undecided};
 use backoff::Backoff;
 use disk::OsDisk;
 use member::boot::{Keys, record_keys};
@@ -21,7 +23,9 @@ use std::time::{Duration, Instant};
 
 /// The pause between two rounds.
 const BACKOFF: Backoff = Backoff { min: Duration::from_millis(500), max: Duration::from_secs(3600) };
-/// It is also this many times as long as the last round, in which each member reads its whole history.
+/// How often the task looks whether a round is due.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A pause is also this many times as long as the last round, in which each member reads its whole history.
 const PAUSE_FACTOR: u32 = 10;
 /// A peer that sends no hash chain in this time is treated as etcd.
 const CHAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,6 +40,8 @@ struct Peer {
     is_etcd: bool,
     requests: u32,
     has_differed: bool,
+    /// Whether it may have applied an entry that this member has denied. The other peers then prove nothing about it.
+    is_suspect: bool,
 }
 
 impl Peer {
@@ -50,46 +56,112 @@ impl Peer {
 
 type Peers = BTreeMap<MemberId, Peer>;
 
-/// Runs until all peers have agreed or are removed. Members that are added later compare their own keys.
+/// Runs until the member stops. Members that are added later compare their own keys.
 pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
-    while !handle.view().has_inherited_chain() {
+    while !handle.view().has_inherited_chain() && old_etcd::peers(&handle).is_empty() {
         tokio::time::sleep(BACKOFF.min).await;
         if handle.is_stopping() {
             return;
         }
     }
+
     let mut peers: Peers = handle.view().roster().members().map(|member| (member.id, Peer::default())).collect();
     peers.remove(&handle.settings().member_id);
     publish(&handle, &peers);
-    let mut pause = BACKOFF.min;
-    let is_open = |peer: &Peer| peer.comparison.outcome() != Equal;
-    while peers.values().any(is_open) && !handle.is_stopping() {
+
+    let mut rounds = Pace::new();
+    // A client may cause denials all the time, so these rounds become rarer too.
+    let mut denials = Pace::new();
+    let mut denied_entries = 0;
+    let mut recorded = None;
+
+    while !handle.is_stopping() {
         peers.retain(|id, _| handle.view().roster().get(*id).is_some());
-        let is_connected = peers.iter().any(|(id, peer)| is_open(peer) && handle.peers().active_since(*id).is_some());
-        if !is_connected || handle.status().leader == MemberId::NONE || handle.linearizable().await.is_err() {
-            tokio::time::sleep(BACKOFF.min).await;
-            continue;
+
+        let denied_now = handle.view().denied_entries();
+        if denied_now != denied_entries && denials.is_due() && suspect_old_etcd(&handle, &mut peers) {
+            denied_entries = denied_now;
+            denials.postpone(rounds.took);
+            rounds = Pace::new();
         }
-        let chains = handle.peers().chains(CHAIN_TIMEOUT).await;
-        for (id, peer) in &mut peers {
-            (peer.is_etcd, peer.is_voter) = (!chains.contains_key(id), is_voter(&handle, *id));
+
+        if rounds.is_due() && can_compare(&handle, &peers).await {
+            let started = Instant::now();
+            round(&handle, &mut peers).await;
+            rounds.postpone(started.elapsed());
         }
-        let started = Instant::now();
-        round(&handle, &mut peers).await;
-        if peers.values().any(|peer| peer.comparison.outcome() == Different) {
-            with_marker(&disk, |disk| record_keys(disk, Keys::Differ)).await;
+
+        let verdict = verdict(&peers);
+        if let Some(keys) = verdict.filter(|_| verdict != recorded && !handle.is_stopping()) {
+            with_marker(&disk, move |disk| record_keys(disk, keys)).await;
+            recorded = verdict;
         }
-        tokio::time::sleep(pause.max(PAUSE_FACTOR * started.elapsed())).await;
-        pause = BACKOFF.after(pause);
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    if !handle.is_stopping() {
-        with_marker(&disk, |disk| record_keys(disk, Keys::Agree)).await;
+}
+
+/// Pauses that double.
+struct Pace {
+    due: Instant,
+    pause: Duration,
+    /// The duration of the last round.
+    took: Duration,
+}
+
+impl Pace {
+    fn new() -> Pace {
+        Pace { due: Instant::now(), pause: BACKOFF.min, took: Duration::ZERO }
     }
+
+    fn is_due(&self) -> bool {
+        Instant::now() >= self.due
+    }
+
+    fn postpone(&mut self, took: Duration) {
+        self.due = Instant::now() + self.pause.max(PAUSE_FACTOR * took);
+        self.pause = BACKOFF.after(self.pause);
+        self.took = took;
+    }
+}
+
+/// Begins again with the old releases that have not differed yet. Returns whether any is connected.
+fn suspect_old_etcd(handle: &Handle, peers: &mut Peers) -> bool {
+    let old = old_etcd::peers(handle);
+    for (id, _) in &old {
+        let peer = peers.entry(*id).or_default();
+        if peer.comparison.outcome() != Different {
+            *peer = Peer { is_suspect: true, has_differed: peer.has_differed, ..Peer::default() };
+        }
+    }
+    !old.is_empty()
+}
+
+/// Whether a peer that has not agreed is connected, and this member has all committed entries.
+async fn can_compare(handle: &Handle, peers: &Peers) -> bool {
+    let mut open = peers.iter().filter(|(_, peer)| peer.comparison.outcome() != Equal);
+    open.any(|(id, _)| handle.peers().active_since(*id).is_some())
+        && handle.status().leader != MemberId::NONE
+        && handle.linearizable().await.is_ok()
+}
+
+/// What the comparisons have shown, if they are conclusive.
+fn verdict(peers: &Peers) -> Option<Keys> {
+    if peers.values().any(|peer| peer.comparison.outcome() == Different) {
+        return Some(Keys::Differ);
+    }
+    peers.values().all(|peer| peer.comparison.outcome() == Equal).then_some(Keys::Agree)
 }
 
 /// Asks the peers that are due, all for the same revision, and the leader last.
 async fn round(handle: &Handle, peers: &mut Peers) {
-    let (mut ids, leader) = (Vec::from_iter(peers.keys().copied()), handle.status().leader);
+    let chains = handle.peers().chains(CHAIN_TIMEOUT).await;
+    for (id, peer) in peers.iter_mut() {
+        peer.is_etcd = !chains.contains_key(id);
+        peer.is_voter = is_voter(handle, *id);
+    }
+
+    let leader = handle.status().leader;
+    let mut ids = Vec::from_iter(peers.keys().copied());
     ids.sort_by_key(|id| *id == leader);
     let own = tokio::sync::OnceCell::new();
     for id in ids {
@@ -97,18 +169,19 @@ async fn round(handle: &Handle, peers: &mut Peers) {
             continue;
         }
         let (is_etcd, votes) = (peers[&id].is_etcd, is_voter(handle, handle.settings().member_id));
-        let comparison = if is_etcd && id == handle.status().leader && !needs_leader(peers, id, votes) {
-            undecided("it is the leader and runs etcd, which applies no writes while it hashes")
-        } else {
-            match own.get_or_init(|| Reference::of(handle.view())).await {
-                Ok(own) if own.is_outdated(&handle.view()) => undecided(reference::COMPACTED),
-                Ok(own) => {
-                    peers.entry(id).or_default().requests += 1;
-                    own.compare(handle, id, is_etcd).await
+        let comparison =
+            if is_etcd && id == handle.status().leader && !peers[&id].is_suspect && !needs_leader(peers, id, votes) {
+                undecided("it is the leader and runs etcd, which applies no writes while it hashes")
+            } else {
+                match own.get_or_init(|| Reference::of(handle.view())).await {
+                    Ok(own) if own.is_outdated(&handle.view()) => undecided(reference::COMPACTED),
+                    Ok(own) => {
+                        peers.entry(id).or_default().requests += 1;
+                        own.compare(handle, id, is_etcd).await
+                    }
+                    Err(error) => undecided(&format!("the local hash failed: {error}")),
                 }
-                Err(error) => undecided(&format!("the local hash failed: {error}")),
-            }
-        };
+            };
         record(peers, id, comparison);
         publish(handle, peers);
     }

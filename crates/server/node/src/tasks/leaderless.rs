@@ -6,6 +6,7 @@
 use crate::handle::Handle;
 use backoff::Backoff;
 use member::ids::MemberId;
+use member::start::Wait;
 use std::time::{Duration, Instant};
 
 /// The number of election timeouts without a leader before the first log line.
@@ -15,23 +16,18 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The time in which members that start together usually answer each other.
 const ANSWER_TIME: Duration = Duration::from_millis(300);
 
-/// Says for whom a strict first start waits, and again when that changes.
+/// Says what the start [waits](Handle::wait) for, and again when the awaited members change.
 pub async fn report_awaited(handle: Handle) {
-    let mut logged = Vec::new();
+    let mut logged = None;
     loop {
         tokio::time::sleep(ANSWER_TIME).await;
-        let awaited: Vec<String> = handle.peers().awaited().into_iter().map(|id| name_of(&handle, id)).collect();
-        if awaited.is_empty() {
-            return;
+        let Some(wait) = handle.wait() else { return };
+
+        let awaited = if let Wait::Answers(names) = &wait { Some(names.join(",")) } else { None };
+        if logged.as_ref() != Some(&awaited) {
+            tracing::warn!(awaited, reason = wait.reason(), "{}", wait.subject());
         }
-        if awaited != logged {
-            tracing::warn!(
-                awaited = awaited.join(","),
-                advice = "start them. docs/reference/errors.md says how to continue without them, or if they run",
-                "waiting for all initial members to confirm that this member has never run"
-            );
-        }
-        logged = awaited;
+        logged = Some(awaited);
     }
 }
 
@@ -90,7 +86,7 @@ fn log_unreachable(handle: &Handle, peer_urls: &[String], waited: Duration) {
         true => format!("{problem}, although enough members are reachable for a quorum"),
         false => format!("{problem}: too few members are reachable for a quorum"),
     };
-    let leader = (leader != MemberId::NONE).then(|| name_of(handle, leader));
+    let leader = (leader != MemberId::NONE).then(|| handle.name_of(leader));
     tracing::warn!(?waited, leader, voters = voters.len(), needed, answer = reachable, lacking = ?unreachable, "{message}");
 }
 
@@ -103,14 +99,7 @@ fn unreachable_members(handle: &Handle, among: &[MemberId]) -> Vec<String> {
         None => Some(peers.last_error(id).unwrap_or_else(|| "has not answered yet".to_owned())),
     };
     let others = among.iter().copied().filter(|&id| id != me);
-    others.filter_map(|id| reason(id).map(|reason| format!("{}: {reason}", name_of(handle, id)))).collect()
-}
-
-/// A member's name, or its id while it has none.
-fn name_of(handle: &Handle, id: MemberId) -> String {
-    let view = handle.view();
-    let member = view.roster().members().find(|member| member.id == id);
-    member.map(|member| member.name.clone()).filter(|name| !name.is_empty()).unwrap_or_else(|| id.hex())
+    others.filter_map(|id| reason(id).map(|reason| format!("{}: {reason}", handle.name_of(id)))).collect()
 }
 
 #[cfg(test)]

@@ -44,6 +44,7 @@ mod resize;
 mod restarts;
 mod rollback;
 mod sizes;
+mod slow_peers;
 mod space;
 mod stale_peers;
 mod stdout;

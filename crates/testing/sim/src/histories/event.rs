@@ -37,10 +37,26 @@ pub enum Event {
     Backup(usize),
     /// Exports the member to etcd, and imports it again.
     Import(usize),
+    /// Copies the folder of `etcdutl cluster restore` to the machine.
+    Folder(usize),
+    /// Toggles whether the machine claims to run etcd 3.4.
+    OldEtcd(usize),
+    /// Changes `--initial-cluster-token` on all machines.
+    Token,
+    /// Toggles `--begin-anew` on all machines.
+    Anew,
+    /// Gives all machines of a grown cluster the whole list, with `--initial-cluster-state=new`.
+    Relist,
+    /// Toggles `--initial-restore-from` on machine 0.
+    InitialRestore,
+    /// Forces machine 0, adds machine 1 again, and restarts machine 0 with the flag still set.
+    Regrow,
+    /// Sets the logs of machine 0 aside without the record of its peers, while its flags name no other member.
+    Abort,
 }
 
 impl Event {
-    /// The events whose orders are explored.
+    /// The mistakes with files, whose orders are explored.
     pub fn mistakes(machines: usize) -> Vec<Event> {
         use Event::*;
         let of = |at| {
@@ -48,6 +64,13 @@ impl Event {
             [Wipe(at), Restore(at), Rollback(at), Twin(at), Force(at), Damage(at)].into_iter().chain(copies)
         };
         (0..machines).flat_map(of).chain([Limits(None), Strict(None), Rejoin(None)]).collect()
+    }
+
+    /// The mistakes with the flags of a first start, and those that lead to one. They are explored separately.
+    pub fn mistakes_with_flags(machines: usize) -> Vec<Event> {
+        use Event::*;
+        let others = [OldEtcd(1), Token, Anew, Relist, InitialRestore, Regrow, Abort, Strict(None), Rejoin(None)];
+        (0..machines).flat_map(|at| [Wipe(at), Folder(at)]).chain(others).collect()
     }
 
     /// The machine that it changes, and the one from which it copies.
@@ -58,13 +81,15 @@ impl Event {
             Stop(at) | Start(at) | Add(at) | Backup(at) | Import(at) => [Some(at), None],
             Copy(at, from) => [Some(at), Some(from)],
             Limits(at) | Strict(at) | Rejoin(at) => [at, None],
-            Split(_) => [None, None],
+            Folder(at) | OldEtcd(at) => [Some(at), None],
+            InitialRestore | Regrow | Abort => [Some(0), None],
+            Split(_) | Token | Anew | Relist => [None, None],
         }
     }
 
     /// Reads the text of one of the [mistakes](Event::mistakes) on three machines.
     pub fn parse(text: &str) -> Option<Event> {
-        Event::mistakes(3).into_iter().find(|event| event.to_string() == text)
+        Event::mistakes(3).into_iter().chain(Event::mistakes_with_flags(3)).find(|event| event.to_string() == text)
     }
 }
 

@@ -42,30 +42,43 @@ pub struct Setting {
     pub schedule: Schedule,
     /// How the cluster has come about. Unless it was founded, it has kept its whole log.
     pub past: Past,
+    /// Whether the mistakes are those [with flags](Event::mistakes_with_flags).
+    pub changes_flags: bool,
 }
 
 impl Setting {
     /// Every setting.
     pub fn all() -> impl Iterator<Item = Setting> {
         let schedules = [Schedule::Rolling, Schedule::Absent, Schedule::Outage];
-        [Past::Founded, Past::Grown, Past::Imported]
-            .into_iter()
-            .flat_map(move |past| schedules.map(|schedule| Setting { schedule, past }))
+        [
+            (Past::Founded, false),
+            (Past::Grown, false),
+            (Past::Imported, false),
+            (Past::Founded, true),
+            (Past::Grown, true),
+        ]
+        .into_iter()
+        .flat_map(move |(past, changes_flags)| schedules.map(|schedule| Setting { schedule, past, changes_flags }))
     }
 
     /// The events that can occur.
     pub fn events(self) -> Vec<Event> {
         let is_possible = |event: &Event| self.schedule != Schedule::Absent || event.machines()[0] != Some(LAST);
-        Event::mistakes(MACHINES).into_iter().filter(is_possible).collect()
+        let all = if self.changes_flags { Event::mistakes_with_flags(MACHINES) } else { Event::mistakes(MACHINES) };
+        all.into_iter().filter(is_possible).collect()
     }
 
     /// The machines that have the same role.
     fn interchangeable(self) -> Range<usize> {
+        if self.changes_flags {
+            return 0..0;
+        }
         usize::from(self.past != Past::Founded)..if self.schedule == Schedule::Rolling { MACHINES } else { LAST }
     }
 
     fn root(self, options: Options) -> State {
-        let (Setting { schedule, past }, is_grown) = (self, self.past != Past::Founded);
+        let Setting { schedule, past, .. } = self;
+        let is_grown = past != Past::Founded;
         let origin =
             Origin { seed: 1, machines: MACHINES, past, keeps_log: [is_grown, !is_grown], flags: Flags::default() };
         let mut world = World::established(origin, options);
@@ -127,7 +140,7 @@ impl Setting {
 impl fmt::Display for Setting {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = format!("{:?}-{:?}", self.past, self.schedule).to_lowercase();
-        out.write_str(name.trim_start_matches("founded-"))
+        write!(out, "{}{}", if self.changes_flags { "flags-" } else { "" }, name.trim_start_matches("founded-"))
     }
 }
 

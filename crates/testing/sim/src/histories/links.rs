@@ -108,7 +108,8 @@ impl World {
             let answer = Answer::of(me, &listed, Some(&summary), summary.has_leader);
             if answer == Answer::HasRun {
                 let (disk, id) = (own.disk.clone(), own.id());
-                self.remember_run(at, &disk, id);
+                self.state.machines[at].directory.was_told = true;
+                self.remember_run(&disk, id);
                 return self.exit(at, Exit::Failed(format!("m{other} has seen it run")));
             }
             if self.has_mutant(Mutant::NeverBeginsAnew) && self.state.record.has_writes() && !peer.has_leader() {
@@ -120,8 +121,7 @@ impl World {
         }
     }
 
-    pub fn remember_run(&mut self, at: usize, disk: &disk::SimDisk, id: MemberId) {
-        self.state.machines[at].directory.was_told = true;
+    pub fn remember_run(&self, disk: &disk::SimDisk, id: MemberId) {
         if !self.has_mutant(Mutant::ForgetsRun) {
             first_start::remember_run(disk, id).expect("the disk is healthy");
         }

@@ -24,14 +24,19 @@ pub fn url(machine: usize) -> Vec<String> {
     vec![format!("http://m{machine}:2380")]
 }
 
+/// The inverse of [`url`].
+pub fn machine_of(url: &str) -> usize {
+    usize::from(url.as_bytes()["http://m".len()] - b'0')
+}
+
 /// Whether this member is listed at that machine.
 pub fn is_at(member: &Member, machine: usize) -> bool {
-    member.peer_urls.iter().any(|url| usize::from(url.as_bytes()["http://m".len()] - b'0') == machine)
+    member.peer_urls.iter().any(|url| machine_of(url) == machine)
 }
 
 /// The identity of `machine`, and the members, if `--initial-cluster` has the first `count` machines.
-pub fn initial_cluster(machine: usize, count: usize) -> (Identity, Vec<Member>) {
-    let id = |at| identity::member_id(&url(at), TOKEN, None);
+pub fn initial_cluster(machine: usize, count: usize, token: &str) -> (Identity, Vec<Member>) {
+    let id = |at| identity::member_id(&url(at), token, None);
     let member = |at| Member { id: id(at), name: format!("m{at}"), peer_urls: url(at), ..Member::default() };
     let mut members: Vec<Member> = (0..count).map(member).collect();
     members.sort_by_key(|member| member.id);
@@ -45,8 +50,14 @@ pub struct Flags {
     pub has_other_limits: bool,
     pub is_strict: bool,
     pub auto_rejoin: bool,
-    /// `--initial-cluster-state=existing`
-    pub joins: bool,
+    /// `--initial-cluster-state=existing`, with the bit set of the machines in `--initial-cluster`.
+    pub joins: Option<u16>,
+    pub has_other_token: bool,
+    pub begins_anew: bool,
+    /// `--initial-restore-from`
+    pub restores: bool,
+    /// Whether it tells starting members that it runs etcd 3.4.
+    pub is_old_etcd: bool,
     /// `--force-new-cluster`, until a start succeeds.
     pub is_forced: bool,
     /// `--auto-promote-learners` and `--max-learners=7`, as in the Helm chart.
@@ -54,6 +65,10 @@ pub struct Flags {
 }
 
 impl Flags {
+    pub fn token(self) -> &'static str {
+        if self.has_other_token { "another" } else { TOKEN }
+    }
+
     pub fn learners_max(self) -> usize {
         match (self.is_pod, self.has_other_limits) {
             (true, _) => 7,
@@ -89,6 +104,10 @@ pub struct Directory {
     pub trail: Trail,
     /// Whether a start in it was told that its id has run.
     pub was_told: bool,
+    /// Whether it is from `etcdutl cluster restore`.
+    pub is_folder: bool,
+    /// Whether its cluster has grown since its last start, which was forced.
+    pub has_regrown: bool,
 }
 
 impl Directory {

@@ -1,13 +1,14 @@
 //! Sets up a cluster, and carries out the events.
 
 use super::event::Event;
-use super::machine::{Directory, Flags, Machine, TOKEN, initial_cluster, is_at, key, url};
+use super::machine::{Directory, Flags, Machine, TOKEN, initial_cluster, is_at, key, machine_of, url};
 use super::options::Options;
 use super::process::Process;
 use super::record::Record;
 use super::trail::{Trail, hash_of};
 use super::world::{Load, OpenLinks, State, World};
 use crate::damage::Damage;
+use disk::{Disk as _, OpenMode};
 use fastrand::Rng;
 use member::Fault;
 use member::boot::{self, dirs};
@@ -55,6 +56,16 @@ pub struct Origin {
     pub past: Past,
     pub keeps_log: [bool; 2],
     pub flags: Flags,
+}
+
+/// A `restored` directory with the marker of `etcdutl cluster restore`.
+fn folder(restored: &Directory) -> Directory {
+    let disk = restored.to_disk();
+    disk.open(dirs::RESTORED, OpenMode::Create).expect("the disk is healthy");
+
+    let mut folder = Directory { is_folder: true, ..restored.clone() };
+    folder.read_from(&disk);
+    folder
 }
 
 impl World {
@@ -130,7 +141,15 @@ impl World {
     /// Carries out an event. Returns false if it has no effect. The files must have been saved.
     pub fn apply(&mut self, event: Event) -> bool {
         self.note(format_args!("{event}"));
-        if matches!(event, Event::Wipe(_) | Event::Restore(_) | Event::Rollback(_) | Event::Twin(_) | Event::Copy(..)) {
+        if matches!(
+            event,
+            Event::Wipe(_)
+                | Event::Restore(_)
+                | Event::Folder(_)
+                | Event::Rollback(_)
+                | Event::Twin(_)
+                | Event::Copy(..)
+        ) {
             self.state.record.replaced.extend(event.machines().into_iter().flatten());
         }
         let machines = &self.state.machines;
@@ -168,6 +187,14 @@ impl World {
                 self.process(at).is_some_and(Process::has_published) && self.import(at, BeganOn::Quorate).is_ok()
             }
             Event::Backup(at) => self.back_up(at),
+            Event::Folder(at) => self.replace(at, folder(&machines[at].restored)),
+            Event::OldEtcd(at) => self.change_flags(Some(at), |flags| flags.is_old_etcd ^= true),
+            Event::Token => self.change_flags(None, |flags| flags.has_other_token ^= true),
+            Event::Anew => self.change_flags(None, |flags| flags.begins_anew ^= true),
+            Event::InitialRestore => self.change_flags(Some(0), |flags| flags.restores ^= true),
+            Event::Relist => self.relist(),
+            Event::Regrow => self.regrow(),
+            Event::Abort => self.abort_rejoin(),
         };
         self.accept_disks();
         has_effect
@@ -188,6 +215,45 @@ impl World {
             change(&mut self.state.machines[at].flags);
         }
         true
+    }
+
+    fn relist(&mut self) -> bool {
+        // The flags of an aborted rejoin must keep naming no other member.
+        let is_aborted = !self.directory(0).trail.has_data() && !self.directory(0).writes.is_empty();
+        if self.state.founders > 1 || is_aborted {
+            return false;
+        }
+
+        self.state.founders = self.processes.len();
+        self.change_flags(None, |flags| flags.joins = None)
+    }
+
+    fn regrow(&mut self) -> bool {
+        if !self.apply(Event::Force(0)) {
+            return false;
+        }
+        self.settle(Load::Idle);
+        let is_forced = self.process(0).is_some_and(|it| it.core.conf_state().voters.len() == 1);
+
+        self.add(1);
+        self.save();
+        if is_forced && self.process(0).is_some_and(|it| it.core.conf_state().voters.len() > 1) {
+            self.change_flags(Some(0), |flags| flags.is_forced = true);
+            self.state.machines[0].directory.has_regrown = true;
+        }
+        true
+    }
+
+    fn abort_rejoin(&mut self) -> bool {
+        if self.state.founders > 1 || self.directory(0).writes.is_empty() || !self.directory(0).trail.has_data() {
+            return false;
+        }
+
+        let disk = self.directory(0).to_disk();
+        boot::repair::set_aside(&disk).expect("the disk is healthy");
+        let mut directory = Directory::default();
+        directory.read_from(&disk);
+        self.replace(0, directory)
     }
 
     /// The same files always get the same damage, so that the order of events on different machines does not matter.
@@ -213,7 +279,7 @@ impl World {
         let (image, source) = (process.snapshot().1.bytes, hash_of((writes, leases, is_stopped)));
         for at in self.machines() {
             let count = if at < self.state.founders { self.state.founders } else { self.processes.len() };
-            let (identity, members) = initial_cluster(at, count);
+            let (identity, members) = initial_cluster(at, count, TOKEN);
             let mut restored = Directory {
                 trail: Trail::restored(hash_of((source, count)), Index(count as u64)),
                 ..Default::default()
@@ -240,8 +306,15 @@ impl World {
         self.save();
         self.replace(at, Directory::default());
         self.accept_disks();
+
+        // `etcdctl member add` prints this list.
+        let listed =
+            self.running(leader).list().iter().fold(0, |set, member| set | 1 << machine_of(&member.peer_urls[0]));
         let machine = &mut self.state.machines[at];
-        (machine.is_on, machine.flags.joins, machine.exit) = (true, true, None);
+        machine.is_on = true;
+        machine.flags.joins = Some(listed);
+        machine.exit = None;
+
         self.settle(Load::Idle);
         self.promote(leader, id);
     }

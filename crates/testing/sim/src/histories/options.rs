@@ -1,5 +1,7 @@
 //! The options of a run, and the mutants.
 
+use member::start::Guard;
+
 /// What all runs of a command have in common.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
@@ -22,10 +24,6 @@ pub enum Mutant {
     ForgetsRun,
     /// An unconfirmed history never stops.
     NeverStops,
-    /// A rejoin replaces a backup that was just restored.
-    RejoinsRestore,
-    /// A rejoin sets the files of another history aside.
-    RejoinsOtherHistory,
     /// Entries do not record the limits of their proposer.
     AppliesOwnLimits,
     /// A member stops its history for any peer that is apart.
@@ -40,24 +38,40 @@ pub enum Mutant {
     ForgetsRestore,
     /// Each history looks as if an older build had run in it.
     NeverNative,
+    /// The table of the start lacks this case.
+    Omits(Guard),
 }
 
 impl Mutant {
     /// Every mutant.
-    pub const ALL: [Mutant; 14] = [
-        Mutant::IgnoresSummaries,
-        Mutant::IgnoresSummaryOfSnapshot,
-        Mutant::IgnoresStrictStart,
-        Mutant::ForgetsRun,
-        Mutant::NeverStops,
-        Mutant::RejoinsRestore,
-        Mutant::RejoinsOtherHistory,
-        Mutant::AppliesOwnLimits,
-        Mutant::StopsForAnyStranger,
-        Mutant::ComparesPositions,
-        Mutant::NeverBeginsAnew,
-        Mutant::DeletesOldFiles,
-        Mutant::ForgetsRestore,
-        Mutant::NeverNative,
-    ];
+    pub fn all() -> impl Iterator<Item = Mutant> {
+        let of_driver = [
+            Mutant::IgnoresSummaries,
+            Mutant::IgnoresSummaryOfSnapshot,
+            Mutant::IgnoresStrictStart,
+            Mutant::ForgetsRun,
+            Mutant::NeverStops,
+            Mutant::AppliesOwnLimits,
+            Mutant::StopsForAnyStranger,
+            Mutant::ComparesPositions,
+            Mutant::NeverBeginsAnew,
+            Mutant::DeletesOldFiles,
+            Mutant::ForgetsRestore,
+            Mutant::NeverNative,
+        ];
+        of_driver.into_iter().chain(Guard::all().map(Mutant::Omits))
+    }
+
+    /// Its name on the command line, such as `OmitsExchanged`.
+    pub fn name(self) -> String {
+        format!("{self:?}").replace(['(', ')'], "")
+    }
+
+    pub(super) fn omitted_guard(self) -> Option<Guard> {
+        match self {
+            Mutant::Omits(guard) => Some(guard),
+            Mutant::DeletesOldFiles => Some(Guard::OtherHistory),
+            _ => None,
+        }
+    }
 }

@@ -43,6 +43,8 @@ pub struct Process {
     pub join_members: Vec<Member>,
     pub first_start: Option<Check>,
     pub is_unconfirmed: bool,
+    /// Whether it has the marker of `etcdutl cluster restore`.
+    pub is_restored: bool,
     /// Whether a read has refuted a report of its removal.
     pub has_refuted: bool,
     /// The trail of the snapshot that it has just received.
@@ -81,6 +83,7 @@ impl Process {
             join_members: Vec::new(),
             first_start: None,
             is_unconfirmed: false,
+            is_restored: false,
             has_refuted: false,
             incoming: None,
             awaited: Awaited::default(),

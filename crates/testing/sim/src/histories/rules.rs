@@ -1,6 +1,6 @@
 //! The checkers. They compare what the members do with the [trails](Trail) and the bytes on the disks.
 
-use super::machine::{Writes, initial_cluster, is_at, key};
+use super::machine::{Flags, Writes, initial_cluster, is_at, key};
 use super::process::Process;
 use super::record::{Rule, require};
 use super::trail::Trail;
@@ -61,19 +61,17 @@ impl World {
         require(Rule::NoOutage, !self.trail(at).is_established, format_args!("m{at} stops an established cluster"));
     }
 
-    pub fn check_replacement(&self, at: usize) {
-        require(Rule::Kept, !self.trail(at).is_fresh_restore(), format_args!("a rejoin undoes the restore of m{at}"));
-    }
-
-    pub fn check_abandoned(&self, at: usize) {
-        require(Rule::Kept, !self.trail(at).has_data(), format_args!("m{at} gives up more than a bootstrap"));
-    }
-
-    /// Call this while the first start of a member is in progress.
+    /// Checks a member whose first start is in progress, and ignores any other.
     pub fn check_bootstrap(&self, at: usize) {
-        let (machine, own) = (&self.state.machines[at], self.process(at).expect("the member is running"));
-        if own.leads() && (machine.flags.is_strict || machine.directory.was_told) && self.trail(at).ran.is_empty() {
-            let has_older = |&other: &usize| own.calls(other) && self.trail(other).has_run(own.id());
+        let Some(own) = self.process(at).filter(|own| own.first_start.is_some()) else { return };
+        let machine = &self.state.machines[at];
+
+        let was_told = machine.directory.was_told;
+        if own.leads() && (machine.flags.is_strict || was_told) && self.trail(at).ran.is_empty() {
+            // Another token or another list derives another id. `--begin-anew` may leave such a cluster behind.
+            let has_same_place = |member: &Member| was_told && !machine.flags.begins_anew && is_at(member, at);
+            let is_me = |member: &Member| member.id == own.id() || has_same_place(member);
+            let has_older = |&other: &usize| own.calls(other) && self.trail(other).ran.iter().any(is_me);
             let older = self.machines().find(has_older);
             require(Rule::NoSecondCluster, older.is_none(), format_args!("m{at} begins anew without {older:?}"));
         }
@@ -107,7 +105,8 @@ impl World {
         }
         self.machines().for_each(|at| self.check_available(at));
         let is_empty = self.machines().all(|at| !self.trail(at).has_data());
-        let has_founders = self.state.machines[..self.state.founders].iter().all(|machine| !machine.flags.joins);
+        let may_begin = |flags: Flags| flags.joins.is_none() && !flags.restores && !flags.is_old_etcd;
+        let has_founders = self.state.machines[..self.state.founders].iter().all(|machine| may_begin(machine.flags));
         let is_pod = |at: usize| self.state.machines[at].flags.is_pod;
         let is_blank = |at: usize| {
             self.directory(at).writes.is_empty()
@@ -118,7 +117,9 @@ impl World {
             let stored = member::boot::identity(&self.directory(at).to_disk()).ok().flatten();
             // A pod gives up a first start with a shorter list.
             let mut sizes = if is_pod(at) { 1 } else { self.state.founders }..=self.state.founders;
-            stored.is_none_or(|stored| sizes.any(|size| stored == initial_cluster(at, size).0))
+            stored.is_none_or(|stored| {
+                sizes.any(|size| stored == initial_cluster(at, size, self.state.machines[at].flags.token()).0)
+            })
         };
         let is_stuck =
             is_empty && has_founders && self.machines().all(is_blank) && (0..self.state.founders).all(is_own);

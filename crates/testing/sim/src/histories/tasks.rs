@@ -1,6 +1,6 @@
 //! What a running member does besides raft, as the tasks of the crate `node` do.
 
-use super::machine::{Exit, is_at, url};
+use super::machine::{Exit, is_at};
 use super::options::Mutant;
 use super::process::Process;
 use super::world::{Link, World};
@@ -10,14 +10,14 @@ use member::corruption::UNKNOWN_MEMBER;
 use member::first_start;
 use member::history::{self, unconfirmed};
 use member::ids::MemberId;
-use member::log::Identity;
-use member::rejoin::{self, Change, Data, Request, Step};
+use member::rejoin::{self, Change};
+use member::start::{self, Questions, Return};
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use raft::EntryKind;
-use store::{AlarmKind, roster};
+use store::{AlarmKind, Roster, roster};
 
 impl World {
     pub fn run_tasks(&mut self, at: usize) {
@@ -40,7 +40,8 @@ impl World {
 
     pub fn exit_if_removed(&mut self, at: usize) {
         let Some(own) = self.process(at) else { return };
-        let (identity, is_applied) = (own.identity, own.roster().is_removed(own.id()));
+        let identity = own.identity;
+        let is_applied = own.roster().is_removed(own.id());
         let reports = |other: usize| {
             let is_told = self.link(at, other) == Some(Link::Removed) && own.calls(other);
             self.process(other).filter(|peer| is_told && peer.roster().is_removed(own.id())).map(Process::id)
@@ -60,43 +61,46 @@ impl World {
         if self.processes[at].is_none() {
             return;
         }
-        if !(is_first_start || self.may_return(at, identity)) {
+        if !(is_first_start || self.may_return(at)) {
             return self.exit(at, Exit::Removed);
         }
         if is_first_start {
-            self.remember_run(at, &disk, identity.member_id);
+            self.state.machines[at].directory.was_told = true;
+            self.remember_run(&disk, identity.member_id);
         } else {
             first_start::begin(&disk, first_start::Role::Joiner).expect("the disk is healthy");
         }
         self.exit(at, Exit::Failed("it was removed, and may return".to_owned()));
     }
 
-    fn may_return(&self, at: usize, identity: Identity) -> bool {
-        let step = rejoin::next(Data::Intact(identity.member_id), &url(at), &self.reports(at, identity.cluster_id));
-        self.state.machines[at].flags.auto_rejoin && !matches!(step, Step::Start | Step::Ask(Request { old: None, .. }))
+    fn may_return(&mut self, at: usize) -> bool {
+        let flags = self.start_flags(at);
+        let own = self.running(at);
+        let identity = own.identity;
+        let questions = Questions::of_running(&flags, own.roster());
+
+        flags.auto_rejoin && start::may_return(&flags, identity, &self.survey(at, &questions)) == Return::Possible
     }
 
     fn exit_if_listed_elsewhere(&mut self, at: usize) {
         let own = self.running(at);
         let is_waiting = own.first_start.is_some() && own.core.status().leader_changes == 0;
-        let (data, derived) = (Data::FirstStart(own.id()), own.identity.cluster_id);
-        let (identity, is_empty) = (own.identity, own.roster().members().len() == 0);
-        let is_listed = || self.original_clusters(at, data, derived).any(|(_, report)| report.has_begun());
-        if is_waiting && (is_listed() || is_empty && self.may_return(at, identity)) {
-            self.exit(at, Exit::Failed("a cluster that has begun lists it".to_owned()));
-        } else if is_waiting && self.is_outgrown(at) {
-            self.exit(at, Exit::Failed("a peer has a longer list".to_owned()));
+        if !is_waiting || !self.state.machines[at].flags.auto_rejoin {
+            return;
         }
-    }
 
-    fn is_outgrown(&self, at: usize) -> bool {
-        let own = self.process(at).expect("the member is running").roster();
-        self.may_change_list(at) && self.named_peers(at).any(|(_, peer)| rejoin::is_outgrown(own, &peer.list()))
+        let flags = self.start_flags(at);
+        let survey = self.survey(at, &Questions::of_running(&flags, &Roster::default()));
+        let own = self.running(at);
+        if let Some(elsewhere) = start::listed_elsewhere(&flags, own.identity, own.roster(), &survey) {
+            self.exit(at, Exit::Failed(format!("{elsewhere:?}")));
+        }
     }
 
     fn publish(&mut self, at: usize) {
         if self.running(at).first_start.is_some() {
-            self.check_bootstrap(at);
+            // The leader is checked first, because a follower may publish before it.
+            self.machines().for_each(|other| self.check_bootstrap(other));
             if !self.read(at) {
                 return;
             }
@@ -106,6 +110,17 @@ impl World {
             own.is_unconfirmed = unconfirmed::minutes(&own.disk).expect("the disk is healthy").is_some();
             self.state.machines[at].directory.was_told = false;
         }
+
+        let own = self.running(at);
+        if own.is_restored {
+            if !own.has_leader() {
+                return;
+            }
+            member::boot::use_restore(&own.disk).expect("the disk is healthy");
+            own.is_restored = false;
+            self.state.machines[at].directory.is_folder = false;
+        }
+
         if history::first_request(&self.running(at).summary()).is_some_and(|first| !self.propose(at, first)) {
             return;
         }

@@ -90,7 +90,7 @@ impl World {
             *match report.kind {
                 Kind::StoreFromLog => &mut counts.from_log,
                 Kind::StoreFromPeer => &mut counts.from_peer,
-                Kind::Wal => &mut counts.wal,
+                Kind::Wal | Kind::WalWithoutEnd => &mut counts.wal,
             } += 1;
             self.trace.record(self.now, [44, slot as u64, report.applied.0], || format!("m{slot} repairs: {report:?}"));
             simulated::mutate_repair(&self.slots[slot].disk, self.tuning);

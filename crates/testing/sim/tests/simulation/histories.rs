@@ -1,5 +1,6 @@
 //! Tests an operator's mistakes: their short orders, some seeds, and the mutants that test the checkers.
 
+use member::start::Guard;
 use sim::failure::{Cause, catch};
 use sim::histories::explore::{Case, Setting, explore};
 use sim::histories::{Counts, Event, Mutant, Options, Rule, random};
@@ -10,14 +11,12 @@ const SEEDS: u64 = 300;
 const RARE_SEEDS: [u64; 6] = [2379, 11429, 5869, 8892, 8405, 4528];
 
 /// Each mutant, the rule that it breaks, and a case that shows it.
-const MUTANTS: [(Mutant, Rule, &str); Mutant::ALL.len()] = [
+const MUTANTS: [(Mutant, Rule, &str); 25] = [
     (Mutant::IgnoresSummaries, Rule::NoExchange, "grown-rolling twin0"),
     (Mutant::IgnoresSummaryOfSnapshot, Rule::NoExchange, "outage rollback0"),
     (Mutant::IgnoresStrictStart, Rule::NoSecondCluster, "outage strict wipe0 wipe1"),
     (Mutant::ForgetsRun, Rule::NoSecondCluster, "absent wipe0 wipe1"),
     (Mutant::NeverStops, Rule::NoSecondCluster, "grown-rolling wipe0"),
-    (Mutant::RejoinsRestore, Rule::Kept, "rolling rejoin wipe0 restore0 damage0"),
-    (Mutant::RejoinsOtherHistory, Rule::Reported, "rolling rejoin force0 damage0"),
     (Mutant::AppliesOwnLimits, Rule::OneResult, "grown-rolling limits damage0"),
     (Mutant::StopsForAnyStranger, Rule::NoOutage, "rolling twin0"),
     (Mutant::ComparesPositions, Rule::NoOutage, "absent strict"),
@@ -25,6 +24,19 @@ const MUTANTS: [(Mutant, Rule, &str); Mutant::ALL.len()] = [
     (Mutant::DeletesOldFiles, Rule::Kept, "rolling rejoin force0 damage0"),
     (Mutant::ForgetsRestore, Rule::NoExchange, "rolling restore0 restore1 restore2 restore0"),
     (Mutant::NeverNative, Rule::NoExchange, "imported-absent twin0"),
+    (Mutant::Omits(Guard::LeftoverForce), Rule::NoSecondCluster, "flags-rolling regrow"),
+    (Mutant::Omits(Guard::InterruptedRejoin), Rule::Reported, "flags-grown-rolling abort"),
+    (Mutant::Omits(Guard::OldEtcd), Rule::NoExchange, "flags-outage wipe0 oldetcd1 rejoin"),
+    (Mutant::Omits(Guard::EarlierRun), Rule::NoSecondCluster, "flags-absent wipe1 wipe0"),
+    (Mutant::Omits(Guard::UndoneRestore), Rule::Kept, "rolling rejoin wipe0 restore0 damage0"),
+    (Mutant::Omits(Guard::OtherHistory), Rule::Reported, "rolling rejoin force0 damage0"),
+    (Mutant::Omits(Guard::Ahead), Rule::Kept, "absent rejoin force0 damage0"),
+    (Mutant::Omits(Guard::DataLost), Rule::NoSecondCluster, "flags-grown-rolling wipe2"),
+    (Mutant::Omits(Guard::UnheardPeer), Rule::NoSecondCluster, "flags-outage initialrestore wipe0"),
+    (Mutant::Omits(Guard::EarlierSize), Rule::NoSecondCluster, "flags-grown-rolling relist wipe1 wipe0"),
+    (Mutant::Omits(Guard::OtherToken), Rule::NoSecondCluster, "flags-outage wipe0 wipe1 token"),
+    (Mutant::Omits(Guard::Exchanged), Rule::NoOutage, "rolling copy01"),
+    (Mutant::Omits(Guard::UsedRestore), Rule::NoSecondCluster, "flags-rolling folder0"),
 ];
 
 #[track_caller]
@@ -70,7 +82,7 @@ fn a_seed_determines_its_run() {
 
 #[test]
 fn every_mutant_breaks_its_rule() {
-    assert_eq!(MUTANTS.map(|(mutant, ..)| mutant), Mutant::ALL);
+    assert!(Mutant::all().eq(MUTANTS.map(|(mutant, ..)| mutant)));
     for (mutant, rule, case) in MUTANTS {
         run(case, None);
         let Err(failure) = catch(|| run(case, Some(mutant))) else { panic!("{mutant:?} passes {case}") };

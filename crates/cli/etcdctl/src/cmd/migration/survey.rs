@@ -16,7 +16,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval at which its status is read meanwhile.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a hash may take, unless `--command-timeout` is given. The member reads its whole history.
-const HASH_TIMEOUT: Duration = Duration::from_secs(120);
+pub const HASH_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often lists or hashes are fetched if they differ. A change of the membership or a compaction may be under way.
 const ROUNDS_MAX: usize = 5;
 /// The pause between these rounds.

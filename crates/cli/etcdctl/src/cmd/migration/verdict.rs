@@ -9,12 +9,6 @@ use super::hashes::Hash;
 use super::survey::Survey;
 use crate::advice;
 
-/// The oldest release of each minor version that applies all entries as Quorate does (COMPAT.md).
-const REQUIRED: [Version; 3] = [
-    Version { major: 3, minor: 5, patch: 33 },
-    Version { major: 3, minor: 6, patch: 14 },
-    Version { major: 3, minor: 7, patch: 1 },
-];
 /// With fewer voters, a cluster has no quorum while one of them is stopped.
 const VOTERS_MIN: usize = 3;
 
@@ -68,10 +62,9 @@ fn members(survey: &Survey) -> Vec<String> {
 
 /// What to do about a release of etcd that must not be in one cluster with Quorate.
 fn release_advice(text: &str) -> Option<String> {
-    let version = Version::parse(text);
-    let required = REQUIRED.into_iter().find(|required| version.is_some_and(|it| it.cluster() <= required.cluster()));
-    match required {
-        Some(required) => (version < Some(required)).then(|| format!("upgrade it to {required} or later first")),
+    let newest = version::REQUIRED_ETCD[version::REQUIRED_ETCD.len() - 1].cluster();
+    match Version::parse(text).filter(|version| version.cluster() <= newest) {
+        Some(version) => version.required_upgrade().map(|required| format!("upgrade it to {required} or later first")),
         None => Some("Quorate supports only etcd 3.5 to 3.7".to_owned()),
     }
 }

@@ -70,4 +70,6 @@ pub enum Kind {
     StoreFromPeer,
     /// The write-ahead log, from the store's position on.
     Wal,
+    /// The same, for a single member whose log lacks its end. The store has all but the writes of the last moments.
+    WalWithoutEnd,
 }

@@ -10,7 +10,8 @@
 //!
 //! - A member keeps its id only if it provably keeps its vote and every entry that it has acknowledged. The only member
 //!   of a cluster needs no vote.
-//! - Only `--force-new-cluster` continues without that proof. It uses no peer's image, and keeps the replaced files.
+//! - Only `--force-new-cluster` continues without that proof, and a single member whose store lacks at most the writes
+//!   of its last moments. Both use no peer's image, and keep the replaced files.
 //! - The repaired store gets only committed entries, and all that are known to be committed.
 
 use super::contents::Contents;
@@ -20,6 +21,7 @@ use super::replay::{self, Doubt};
 use super::stop::{self, Stop, is_sole_member};
 use super::suffix::Suffix;
 use crate::Fault;
+use crate::boot::progress::Progress;
 use crate::boot::received::{check_image, read_sidecar, sidecar_path, snapshot_path};
 use crate::boot::{dirs, force_new, rollback};
 use crate::core::entry::store_entry;
@@ -61,6 +63,7 @@ pub struct Evidence {
     store: Survey,
     contents: Contents,
     stop: Option<Stop>,
+    progress: Option<Progress>,
     /// The highest index that is known to be committed.
     commit: Index,
     /// A loss that only `--force-new-cluster` accepts, whatever the logs contain.
@@ -85,19 +88,26 @@ struct Loss<'a> {
 impl Evidence {
     /// Reads both logs. A fault that [`Fault::is_damage`] means that a file does not belong to this member.
     pub fn read(disk: &dyn Disk) -> Result<Evidence, Fault> {
-        let (mut log, store, stop) = (Suffix::read(disk)?, Survey::of(disk, dirs::STORE)?, stop::read(disk)?);
+        let mut log = Suffix::read(disk)?;
+        let store = Survey::of(disk, dirs::STORE)?;
+        let stop = stop::read(disk)?;
         if stop.is_some_and(|stop| *log.identity.get_or_insert(stop.identity) != stop.identity) {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
         }
+
         let contents = Contents::of(disk, &log, &store);
         // Ids follow from the flags, so they do not tell two histories apart. A repair would apply the entries of one
         // to the store of the other.
         if contents.is_mixed() {
             return Err(Fault::corrupt(dirs::STORE, format!("{} has another history than {}", dirs::STORE, dirs::LOG)));
         }
+
         let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(Term(0)));
         // An older build leaves the record in place when it runs, and may have acknowledged more since.
         let stop = stop.filter(|stop| stop.is_current(store.applied.0, term.max(store.applied.1)));
+        // No repair brings back what both logs have lost. The start judges that (`boot/older_copy.rs`).
+        let stop = stop.filter(|stop| stop.applied.0 <= log.last().max(store.applied.0));
+
         let applied = stop.map_or(store.applied, |stop| stop.applied);
         // Store applies only committed entries, and the commit index in the log may lag behind it.
         let commit = log.hard_state.commit.max(applied.0);
@@ -107,6 +117,7 @@ impl Evidence {
             let shortfall = stop.and_then(|stop| stop.shortfall(dirs::LOG, log.last()));
             log.damage.get_or_insert(shortfall.unwrap_or_else(|| format!("the end of {} is missing", dirs::LOG)));
         }
+
         let loss = match (files::exists(disk, dirs::LOG)?, rollback::is_marked(disk)?) {
             (false, _) => Some(format!("{} does not exist", dirs::LOG)),
             (_, true) => Some(ROLLBACK_CAUSE.to_owned()),
@@ -121,6 +132,7 @@ impl Evidence {
             store,
             contents,
             stop,
+            progress: Progress::read(disk)?,
             commit,
             loss,
             image,
@@ -182,13 +194,16 @@ impl Evidence {
     /// Fails if a forced new cluster has an entry that this version cannot apply.
     pub fn decide(mut self, options: &Options, settings: Settings) -> Result<Decision, Fault> {
         self.drop_superseded_entries();
-        let (committed, newest) = (self.roster_at(self.commit, &settings), self.roster_at(Index::MAX, &settings));
+        let committed = self.roster_at(self.commit, &settings);
+        let newest = self.roster_at(Index::MAX, &settings);
         let identity = self.log.identity.or(options.identity.filter(|own| committed.get(own.member_id).is_some()));
         let me = identity.map_or(MemberId::NONE, |identity| identity.member_id);
+
         // Both rosters count. An addition may be committed without this log showing it, and a removal may never be.
         let is_sole = is_sole_member(&committed, me) && is_sole_member(&newest, me);
         let mut peers: Vec<_> = committed.members().filter(|member| member.id != me).cloned().collect();
         peers.extend(newest.members().filter(|new| new.id != me && committed.get(new.id).is_none()).cloned());
+
         let doubt = self.doubt.as_ref().map(|doubt| doubt.cause.clone());
         let cause =
             [self.log.damage.clone(), self.store_damage(), doubt].into_iter().flatten().collect::<Vec<_>>().join("; ");
@@ -215,12 +230,14 @@ impl Evidence {
             }
             return beyond_repair(Loss { what: "some entries are intact in neither log", can_force: false });
         };
+
         // A sole member has no rival for its vote, but it still needs every acknowledged write. Either the log has its
         // end, or the record of an orderly stop shows that the store has them all.
         let is_safe = self.is_proven()
             || is_sole && !self.uses_image() && self.loss.is_none() && (self.log.has_end || self.stop.is_some());
         let can_force = committed.get(me).is_some() && !self.uses_image();
-        if !(is_safe || can_force && options.is_forced) {
+        let lacks_only_end = !is_safe && is_sole && self.loss.is_none() && self.store_reaches_progress(identity);
+        if !(is_safe || lacks_only_end || can_force && options.is_forced) {
             let loss = match (self.log.has_end, self.log.has_vote) {
                 (false, _) => format!("entries after index {} may be lost", self.log.last()),
                 (_, false) => "the last vote may be lost".to_owned(),
@@ -234,14 +251,17 @@ impl Evidence {
         }
 
         let kind = match self.store_damage() {
+            None if lacks_only_end => Kind::WalWithoutEnd,
             None => Kind::Wal,
             Some(_) if self.uses_image() => Kind::StoreFromPeer,
             Some(_) => Kind::StoreFromLog,
         };
-        let (prefix, commit) = (self.prefix().cloned(), self.commit);
+        let prefix = self.prefix().cloned();
+        let commit = self.commit;
         let first = prefix.as_ref().map(|prefix| prefix.lineage.clone()).or(self.image.clone()).unwrap_or_default();
         let lineage = history::committed(&first, &self.log.entries, commit);
-        let proof = match (options.is_forced, self.uses_image()) {
+
+        let proof = match (options.is_forced || lacks_only_end, self.uses_image()) {
             (true, _) => None,
             (_, true) => self.contents.proof_of_committed(),
             (_, false) => Some(self.contents.proof_of_store()),
@@ -249,6 +269,7 @@ impl Evidence {
         if !is_safe {
             assert!(proof.is_none(), "a repair that may lose writes never makes the replaced files redundant");
         }
+
         let dropped = std::mem::take(&mut self.dropped);
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
@@ -267,6 +288,14 @@ impl Evidence {
             accepted_members: settings.accepted_members,
             dropped,
         }))
+    }
+
+    /// Whether the store is intact, and has the entry in `member/progress`. A copy of a running member looks like this
+    /// if its write-ahead log was copied first. A crash with damage does too, and then loses at most a second of
+    /// writes.
+    fn store_reaches_progress(&self, identity: Identity) -> bool {
+        let Some(progress) = self.progress.filter(|progress| progress.identity == identity) else { return false };
+        self.store_damage().is_none() && progress.is_only_voter && progress.applied.0 <= self.store.applied.0
     }
 
     fn image_index_min(&self) -> Index {

@@ -5,7 +5,8 @@
 //! start removes the record before the member can acknowledge anything, because it would no longer be true.
 //!
 //! The file has the member id, the cluster id, the applied index and its term in 8 little-endian bytes each, and their
-//! CRC-32C.
+//! CRC-32C. A hash of the data in 8 bytes, and the CRC-32C of all that, may follow. A build that expects no hash
+//! ignores such a record, and starts as after a crash.
 
 use crate::Fault;
 use crate::boot::dirs::{LOG, STOPPED, STORE};
@@ -16,11 +17,16 @@ use bytes::Buf;
 use disk::Disk;
 use store::{Roster, Store};
 
+/// The length of the ids and the position.
+const POSITION_BYTES: usize = 32;
+
 /// The contents of the record.
 #[derive(Clone, Copy)]
 pub struct Stop {
     pub identity: Identity,
     pub applied: (Index, Term),
+    /// See [`store::View::data_hash`]. Older builds record none.
+    pub data_hash: Option<u64>,
 }
 
 impl Stop {
@@ -45,12 +51,17 @@ impl Stop {
 /// # Errors
 /// If a disk operation fails.
 pub fn record_stop(disk: &dyn Disk, store: &Store, led_term: Term) -> Result<(), Fault> {
-    let (store::Settings { member_id, cluster_id, .. }, (index, term)) = (store.settings(), store.applied());
+    let store::Settings { member_id, cluster_id, .. } = store.settings();
+    let (index, term) = store.applied();
     if term != led_term || !is_sole_member(store.view().roster(), *member_id) {
         return Ok(());
     }
-    let fields = [member_id.0, *cluster_id, index.0, term.0].map(u64::to_le_bytes).concat();
-    files::write(disk, STOPPED, &[&fields[..], &crc32c::crc32c(&fields).to_le_bytes()].concat())
+
+    let mut bytes = [member_id.0, *cluster_id, index.0, term.0].map(u64::to_le_bytes).concat();
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    bytes.extend(store.view().data_hash().to_le_bytes());
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    files::write(disk, STOPPED, &bytes)
 }
 
 /// The record, if it exists and is intact.
@@ -58,12 +69,21 @@ pub fn read(disk: &dyn Disk) -> Result<Option<Stop>, Fault> {
     if !files::exists(disk, STOPPED)? {
         return Ok(None);
     }
-    let mut bytes = files::read(disk, STOPPED)?;
-    let is_intact = bytes.split_at_checked(32).is_some_and(|(fields, sum)| sum == crc32c::crc32c(fields).to_le_bytes());
-    Ok(is_intact.then(|| Stop {
-        identity: Identity { member_id: MemberId(bytes.get_u64_le()), cluster_id: bytes.get_u64_le() },
-        applied: (Index(bytes.get_u64_le()), Term(bytes.get_u64_le())),
+
+    let bytes = files::read(disk, STOPPED)?;
+    let Some(mut fields) = checked(&bytes, POSITION_BYTES) else { return Ok(None) };
+    let hash = checked(&bytes, POSITION_BYTES + 12).and_then(|fields| fields.last_chunk());
+    Ok(Some(Stop {
+        identity: Identity { member_id: MemberId(fields.get_u64_le()), cluster_id: fields.get_u64_le() },
+        applied: (Index(fields.get_u64_le()), Term(fields.get_u64_le())),
+        data_hash: hash.copied().map(u64::from_le_bytes),
     }))
+}
+
+/// The first `length` bytes, if their checksum follows them.
+fn checked(bytes: &[u8], length: usize) -> Option<&[u8]> {
+    let (fields, rest) = bytes.split_at_checked(length)?;
+    rest.starts_with(&crc32c::crc32c(fields).to_le_bytes()).then_some(fields)
 }
 
 /// The record, if it describes the last run of the member with this log.
@@ -73,7 +93,8 @@ pub fn of(disk: &dyn Disk, log: &Recovered) -> Result<Option<Stop>, Fault> {
     Ok(read(disk)?.filter(|stop| stop.identity == log.identity && stop.is_current(Index(0), term)))
 }
 
-/// Refuses a log that ends before the recorded stop. If the store lacks the same entries, nothing else shows the loss.
+/// Refuses a log that ends before the recorded stop, for tools. If the store lacks the same entries, nothing else shows
+/// the loss.
 ///
 /// # Errors
 /// [`Fault::Incomplete`] for such a log, or if a disk operation fails.

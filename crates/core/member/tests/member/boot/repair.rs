@@ -161,7 +161,11 @@ fn a_recorded_stop_refuses_two_logs_that_have_lost_the_same_entries() {
     }
     let disk = disk_with(&files, 1);
     assert!(refusal(&disk).contains("member/log ends at index 49, but member/stopped records index 60"));
-    assert!(!assert_beyond_repair(&files, "member/stopped records index 60"));
+    assert!(matches!(boot::repair(&disk, &options()), Ok(Outcome::NotDamage)));
+
+    // Older builds record no hash of the data.
+    files.get_mut(dirs::STOPPED).unwrap().truncate(36);
+    assert!(refusal(&disk_with(&files, 1)).contains("start once with --force-new-cluster"));
     let forced = try_open(&disk, Start::ForceNewCluster).unwrap();
     assert_eq!((forced.store.applied().0, forced.lost_store_end), (Index(49), None));
 }

@@ -2,6 +2,7 @@
 
 mod bootstraps;
 mod forks;
+mod tokens;
 
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use testkit::{Cluster, ELECTIONS, Member, command, damage, http1, ours, until};

@@ -38,8 +38,10 @@ async fn six_cases(title: &str, is_killed: bool) {
             damage::copy(&intact, &member.data);
             harm(member, log, kind);
             member.clear_log();
-            // After a kill, nothing proves that the store has all that the lost end of the log had.
-            if is_killed && matches!(log, Log::WriteAhead) && kind != Harm::Zeroed {
+            // After a kill, only `member/progress` shows that the store has nearly all that the end of the log had.
+            let lacks_end = is_killed && matches!(log, Log::WriteAhead) && kind != Harm::Zeroed;
+            if lacks_end && kind == Harm::Empty {
+                std::fs::remove_file(member.data.join("member/progress")).unwrap();
                 expect_refusal(member, &["start it once with --force-new-cluster", "are lost"]).await;
                 member.flags(&["--force-new-cluster"]);
             }
@@ -58,6 +60,7 @@ async fn six_cases(title: &str, is_killed: bool) {
             }
             let record = std::fs::read_to_string(member.data.join("member/repairs")).unwrap_or_default();
             assert_eq!(record.lines().count(), usize::from(!is_torn), "{record}");
+            assert_eq!(record.contains("possible-loss"), lacks_end && kind == Harm::Cut, "{record}");
         }
     }
 }

@@ -102,6 +102,8 @@ async fn a_member_that_returns_after_the_wait_keeps_the_last_copy() {
     member.start();
     assert!(!has_last(member).await);
     member.logged(KEPT).await;
+    cluster.members[1].logged("a voter has dropped entries that may be lost writes").await;
+    let member = &mut cluster.members[0];
     let file = data.join(records(&mark(member).await, KEPT).last().expect("a line")["file"].as_str().expect("a path"));
     until("space is set aside again", async || data.join("member/reserve").exists().then_some(())).await;
     member.terminate().await;

@@ -7,5 +7,6 @@ mod learners;
 mod locks_compared;
 mod migration;
 mod mixed;
+mod old_release;
 mod since_3_5;
 mod v2;

@@ -99,3 +99,20 @@ async fn etcd_exits_on_a_created_or_restored_directory() {
         testkit::appears(&cluster.client(), "key").await;
     }
 }
+
+#[tokio::test]
+async fn a_dry_run_passes_beside_an_etcd_that_writes() {
+    let mut cluster = Cluster::plan_of("dry-run-writes", vec![testkit::etcd_3_5("etcd")], &[]);
+    cluster.start_all();
+    cluster.leader().await;
+
+    let load = Load::start(&cluster, "load", 1, &[0]);
+    for _ in 0..20 {
+        load.wait_for_writes(1).await;
+        let mut etcdutl = testkit::command::new(testkit::ours("etcdutl"));
+        etcdutl.args(["import", "--dry-run", "--data-dir"]).arg(&cluster.members[0].data);
+        let output = tokio::task::spawn_blocking(move || testkit::command::succeed(&mut etcdutl, b"")).await.unwrap();
+        assert!(output.contains("can be imported"), "{output}");
+    }
+    load.stop().await;
+}

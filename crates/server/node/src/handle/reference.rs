@@ -1,6 +1,6 @@
 //! Compares the hash of one peer with this member's, while the cluster is written to and compacted.
 
-use crate::handle::{Handle, View};
+use super::{Handle, View};
 use member::ids::MemberId;
 use peer::PeerHash;
 use proto::quoratepb::KeyComparison;
@@ -13,15 +13,15 @@ use store::keys::KeyRange;
 const PEER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The reason for hashes that cannot be compared.
-pub(super) const COMPACTED: &str = "the hashes cover different revisions because of a compaction";
+pub(crate) const COMPACTED: &str = "the hashes cover different revisions because of a compaction";
 
 /// A comparison without a result.
-pub(super) fn undecided(reason: &str) -> KeyComparison {
+pub(crate) fn undecided(reason: &str) -> KeyComparison {
     KeyComparison { outcome: Outcome::Undecided.into(), reason: reason.to_owned(), ..KeyComparison::default() }
 }
 
 /// This member's side of the comparisons.
-pub(super) struct Reference {
+pub(crate) struct Reference {
     hash: Hash,
     /// The revision in the requests.
     asked: i64,

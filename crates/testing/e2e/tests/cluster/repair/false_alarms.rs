@@ -1,0 +1,203 @@
+//! A protection causes no outage and no false alarm where nothing is lost.
+
+use super::support::{expect_refusal, expect_values, fill};
+use crate::SHORT;
+use crate::records::mark;
+use proto::etcdserverpb::PutRequest;
+use rustix::io::Errno;
+use testkit::damage::{self, Log};
+use testkit::{Cluster, Member, command, http1, ours, until};
+
+/// A member that waited for this would fail the test.
+const LONG_WAIT: &str = "--torn-tail-timeout=1h";
+const IN_DOUBT: &str = "the write-ahead log may have lost its end";
+const WAITING: &str = "waiting for all voters";
+
+async fn put(member: &Member, key: &'static str) {
+    let put = PutRequest { key: key.into(), ..PutRequest::default() };
+    until("a put succeeds", async || member.client().put(put.clone()).await.ok()).await;
+}
+
+/// The report in one line, whatever the exit code is.
+fn doctor(member: &Member) -> String {
+    let arguments = ["--endpoints", &member.client_url(), "--command-timeout=40s", "doctor"];
+    let report = command::run(command::new(ours("etcdctl")).args(arguments), b"").stdout;
+    String::from_utf8_lossy(&report).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+async fn await_metric(member: &Member, line: &str) {
+    let line = format!("\n{line}\n");
+    until(&line, async || {
+        http1::try_get(member.client_port, "/metrics").await.ok().filter(|it| it.text().contains(&line))
+    })
+    .await;
+}
+
+/// A later sector of an unsynced write has reached the disk without the first one.
+fn tear_unacknowledged_write(member: &Member) {
+    let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
+    damage::flip_bit(&file, damage::used_bytes(&file).next_multiple_of(512) + 1024);
+}
+
+#[tokio::test]
+async fn a_member_that_was_killed_with_a_full_disk_votes_at_once() {
+    let mut cluster = Cluster::plan("alarm-full", 3, &[&SHORT[..], &[LONG_WAIT]].concat());
+    let disk = cluster.members[1].slow_disk();
+    cluster.start_all();
+    fill(&cluster).await;
+    cluster.make_leader(0).await;
+
+    let log = cluster.members[1].data.join("member/log");
+    disk.fail_writes(&log, Errno::NOSPC);
+    put(&cluster.members[0], "last").await;
+    until("a write is repeated", async || (disk.affected_calls() > 1).then_some(())).await;
+    disk.hang(&log);
+    until("the member is between two attempts", async || (disk.affected_calls() > 0).then_some(())).await;
+    cluster.crash_all();
+    disk.release();
+
+    (0..2).for_each(|number| cluster.members[number].start());
+    put(&cluster.members[1], "later").await;
+    assert!(!mark(&cluster.members[1]).await.contains(IN_DOUBT));
+}
+
+#[tokio::test]
+async fn a_leader_that_has_run_all_along_proves_that_a_torn_write_was_not_lost() {
+    let mut cluster = Cluster::start("alarm-leader", 3, &[&SHORT[..], &[LONG_WAIT]].concat()).await;
+    fill(&cluster).await;
+    cluster.make_leader(0).await;
+    cluster.members[2].crash();
+    put(&cluster.members[0], "last").await;
+
+    cluster.members[1].crash();
+    tear_unacknowledged_write(&cluster.members[1]);
+    until("the leader steps down", async || cluster.members[0].status().await.filter(|it| it.leader == 0)).await;
+
+    let member = &mut cluster.members[1];
+    member.start();
+    put(member, "later").await;
+    member.logged(IN_DOUBT).await;
+    member.logged("the write-ahead log has all committed entries").await;
+    assert!(!doctor(member).contains("may have lost acknowledged"));
+}
+
+#[tokio::test]
+async fn a_wait_for_all_voters_is_named_survives_restarts_and_leaves_no_warning() {
+    let mut cluster = Cluster::start("alarm-wait", 3, &[&SHORT[..], &[LONG_WAIT]].concat()).await;
+    fill(&cluster).await;
+    cluster.kill_all_when_durable().await;
+    tear_unacknowledged_write(&cluster.members[1]);
+    (0..2).for_each(|number| cluster.members[number].start());
+
+    let member = &mut cluster.members[1];
+    member.logged(WAITING).await;
+    let ready = until("the port opens", async || http1::try_get(member.client_port, "/readyz").await.ok()).await;
+    assert!(ready.text().contains(WAITING), "{}", ready.text());
+    let report = doctor(member);
+    assert!(report.contains(WAITING) && !report.contains("An election takes"), "{report}");
+
+    let marker = member.data.join("member/tail-in-doubt");
+    let waited = || std::fs::read_to_string(&marker).ok()?.trim().parse::<u64>().ok();
+    until("the wait is recorded", async || waited().filter(|seconds| *seconds >= 2)).await;
+    member.crash();
+    member.clear_log();
+    member.flags(&[&format!("--torn-tail-timeout={}s", waited().unwrap() + 3600)]);
+    member.start();
+    let line = member.logged(WAITING).await;
+    assert!(line.contains("them in 3600 s") || line.contains("them in 359"), "{line}");
+
+    member.crash();
+    member.flags(&["--torn-tail-timeout=2s"]);
+    member.start();
+    put(member, "later").await;
+    await_metric(member, "quorate_recorded_repairs{kind=\"possible-loss\"} 1").await;
+    let concluded = member.data.join("member/possible-loss");
+    until("the wait is concluded", async || concluded.exists().then_some(())).await;
+    member.crash();
+    member.start();
+
+    cluster.members[2].start();
+    let member = &cluster.members[1];
+    member.logged("all voters were checked").await;
+    await_metric(member, "quorate_recorded_repairs{kind=\"possible-loss\"} 0").await;
+    assert!(!concluded.exists() && !doctor(member).contains("may have lost acknowledged"));
+}
+
+#[tokio::test]
+async fn a_copy_of_a_running_single_member_starts_with_a_warning() {
+    let mut cluster = Cluster::start("alarm-copy", 1, &[]).await;
+    let early_log = cluster.directory.join("log");
+    put(&cluster.members[0], "first").await;
+    damage::copy(&cluster.members[0].data.join("member/log"), &early_log);
+    fill(&cluster).await;
+    cluster.kill_all_when_durable().await;
+
+    let member = &mut cluster.members[0];
+    damage::copy(&early_log, &member.data.join("member/log"));
+    for _ in 0..2 {
+        member.start();
+        expect_values(member).await;
+        put(member, "later").await;
+        member.logged("the write-ahead log lacks its end").await;
+        await_metric(member, "quorate_recorded_repairs{kind=\"possible-loss\"} 1").await;
+        member.crash();
+    }
+}
+
+/// Copies the files of a running single member, restarts it, and copies them back over its directory, as kubeadm does.
+async fn rolled_back(title: &str, write: Option<&str>) -> Cluster {
+    let mut cluster = Cluster::start(title, 1, &[]).await;
+    fill(&cluster).await;
+    let backup = cluster.directory.join("backup");
+    let member = &mut cluster.members[0];
+    member.kill_when_durable().await;
+    damage::copy(&member.data, &backup);
+
+    member.start();
+    crate::migration::etcdctl(member, &format!("--command-timeout=40s {}", write.unwrap_or("get k")), 0, &[]).await;
+    member.terminate().await;
+    command::succeed(command::new("cp").arg("-r").arg(backup.join("member")).arg(&member.data), b"");
+    cluster
+}
+
+#[tokio::test]
+async fn older_files_over_a_stopped_single_member_start_if_no_client_has_written() {
+    let mut cluster = rolled_back("alarm-older", None).await;
+    let member = &mut cluster.members[0];
+    member.start();
+    expect_values(member).await;
+    member.logged("the missing entries have changed no data").await;
+    assert!(!member.data.join("member/repairs").exists() && !member.data.join("member/possible-loss").exists());
+}
+
+#[tokio::test]
+async fn older_files_that_lack_any_write_are_refused_with_advice_that_works() {
+    for (number, write) in ["put later 1", "lease grant 1000", "role add later"].into_iter().enumerate() {
+        let mut cluster = rolled_back(&format!("alarm-lost-{number}"), Some(write)).await;
+        let member = &mut cluster.members[0];
+        expect_refusal(member, &["member/stopped records index", "start once with --force-new-cluster"]).await;
+
+        member.flags(&["--force-new-cluster"]);
+        member.start();
+        expect_values(member).await;
+    }
+}
+
+#[tokio::test]
+async fn large_copies_are_counted_and_reported_until_an_operator_removes_them() {
+    let cluster = Cluster::start("alarm-kept", 1, &[]).await;
+    let member = &cluster.members[0];
+    let [small, large] =
+        ["dropped-5-6-00000000", "dropped-7-9-00000000"].map(|name| member.data.join("member").join(name));
+
+    std::fs::write(&small, [0; 1000]).unwrap();
+    await_metric(member, "quorate_kept_copies_bytes{kind=\"dropped\"} 1000").await;
+    assert!(!doctor(member).contains("copies"));
+
+    std::fs::File::create(&large).unwrap().set_len(23_999_000).unwrap();
+    until("the copies are reported", async || doctor(member).contains("`etcdutl dropped FILE`").then_some(())).await;
+    assert!(small.exists() && large.exists());
+
+    std::fs::remove_file(large).unwrap();
+    await_metric(member, "quorate_kept_copies_bytes{kind=\"dropped\"} 1000").await;
+}
