@@ -13,6 +13,8 @@ const REPORTED_SECONDS: f64 = 86_400.0;
 
 /// Copies are reported from this size on. A change of the leader under ordinary writes leaves a few kilobytes.
 const KEPT_BYTES_MIN: u64 = 16 << 20;
+/// A write-ahead log that was set aside has one preallocated segment, however little it holds.
+const PREALLOCATED_BYTES: u64 = 64_000_000;
 /// The kinds of copies that may hold a lost write, and how to read each. The files from before an import or an export
 /// are expected, and the start that makes them says when they can go.
 const KEPT: [(&str, &str); 3] = [
@@ -79,7 +81,8 @@ fn large_copies(member: &MemberSurvey, bytes: &BTreeMap<String, u64>) -> Option<
     let mut readers = Vec::new();
     for (kind, reader) in KEPT {
         let Some(&size) = bytes.get(kind).filter(|size| **size > 0) else { continue };
-        total = total.saturating_add(size);
+        let padding = if kind == "damaged" { PREALLOCATED_BYTES } else { 0 };
+        total = total.saturating_add(size.saturating_sub(padding));
         sizes.push(format!("member/{kind}* has {} MiB", size.div_ceil(1 << 20)));
         readers.push(format!("{kind}* with {reader}"));
     }

@@ -25,6 +25,12 @@ fn doctor(member: &Member) -> String {
     String::from_utf8_lossy(&report).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
+fn has_finding(member: &Member, code: &str) -> bool {
+    let arguments = ["--endpoints", &member.client_url(), "--command-timeout=40s", "doctor", "-w", "json"];
+    let report = command::run(command::new(ours("etcdctl")).args(arguments), b"").stdout;
+    String::from_utf8_lossy(&report).contains(&format!("\"{code}\""))
+}
+
 async fn await_metric(member: &Member, line: &str) {
     let line = format!("\n{line}\n");
     until(&line, async || {
@@ -95,6 +101,7 @@ async fn a_wait_for_all_voters_is_named_survives_restarts_and_leaves_no_warning(
     assert!(ready.text().contains(WAITING), "{}", ready.text());
     let report = doctor(member);
     assert!(report.contains(WAITING) && !report.contains("An election takes"), "{report}");
+    assert!(has_finding(member, "waiting"));
 
     let marker = member.data.join("member/tail-in-doubt");
     let waited = || std::fs::read_to_string(&marker).ok()?.trim().parse::<u64>().ok();
@@ -196,7 +203,7 @@ async fn large_copies_are_counted_and_reported_until_an_operator_removes_them() 
 
     std::fs::File::create(&large).unwrap().set_len(23_999_000).unwrap();
     until("the copies are reported", async || doctor(member).contains("`etcdutl dropped FILE`").then_some(())).await;
-    assert!(small.exists() && large.exists());
+    assert!(has_finding(member, "kept-copies") && small.exists() && large.exists());
 
     std::fs::remove_file(large).unwrap();
     await_metric(member, "quorate_kept_copies_bytes{kind=\"dropped\"} 1000").await;

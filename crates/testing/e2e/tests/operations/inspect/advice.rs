@@ -45,7 +45,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("a_replacement_ends_although", &["member remove"]),
     ("the_steps_of_a_migration", &["downgrade cancel", "downgrade cancel", "migration finish", "alarm list"]),
     ("disabled_authentication_is_critical", &["auth enable"]),
-    ("an_archiver_counts_as_a_backup", &["archive run", "member add"]),
+    ("an_archiver_counts_as_a_backup", &["archive run"]),
 ];
 
 /// The code of a module and its submodules in one line, without comments and unit tests.

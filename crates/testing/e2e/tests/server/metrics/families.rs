@@ -124,6 +124,7 @@ async fn etcds_families_exist_or_are_listed_as_absent() {
             "quorate_build_info",
             "quorate_delayed_requests_total",
             "quorate_index_memory_bytes",
+            "quorate_kept_copies_bytes",
             "quorate_last_repair_timestamp_seconds",
             "quorate_leader_transfers_total",
             "quorate_log_lines_dropped_total",
