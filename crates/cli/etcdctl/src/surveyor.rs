@@ -17,7 +17,7 @@ use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, SurveyRequest};
 use quorate_client::{Client, Credentials, Trouble};
 use syntax::shell_word;
 
-use self::probe::{Answer, probe};
+use self::probe::{Answer, Silence, probe};
 use crate::advice;
 use crate::global::Session;
 
@@ -42,6 +42,14 @@ pub struct Surveyor {
     pub endpoints: Vec<(String, u64)>,
     /// Those of them at which advised commands can run.
     client_urls: Vec<(String, u64)>,
+}
+
+/// Why a member has not answered at any of its URLs.
+#[derive(Clone, Default)]
+struct Unanswered {
+    /// Empty if it has no URL.
+    error: String,
+    is_waiting: bool,
 }
 
 impl Surveyor {
@@ -98,7 +106,9 @@ impl Surveyor {
     /// One step: learns the members from the given endpoints.
     pub async fn discover(&mut self) -> Result<()> {
         let endpoints = self.client.endpoints().to_vec();
-        let (mut answers, mut troubles) = (Vec::new(), Vec::new());
+        let mut answers = Vec::new();
+        let mut troubles = Vec::new();
+        let mut is_waiting = false;
         for (endpoint, answer) in endpoints.iter().zip(join_all(endpoints.iter().map(|url| self.ask_at(url))).await) {
             match answer {
                 Ok((client, answer)) => {
@@ -107,21 +117,25 @@ impl Surveyor {
                     self.clients.insert(answer.observation.id, client);
                     answers.push(answer);
                 }
-                Err(error) if probe::is_wrong_password(&error) => {
+                Err(Silence::Failed(error)) if probe::is_wrong_password(&error) => {
                     return Err(Failure::from(error).exiting(Exit::BadConnection));
                 }
-                Err(error) => {
-                    troubles.push(Trouble::unanswered(endpoint.clone(), probe::reason(&error)));
+                Err(silence) => {
+                    is_waiting |= silence.is_wait();
+                    troubles.push(Trouble::unanswered(endpoint.clone(), silence.reason()));
                 }
             }
         }
         let Some(first) = answers.first() else {
-            let text = "no member answers at the endpoints. If a warning says what a member waits for, follow it. \
-                        Otherwise name running members with --endpoints. A new member serves clients only once it has \
-                        a quorum; until then, name its --listen-metrics-urls. With --strict-first-start it waits for \
-                        all initial members, and its log names them";
-            let is_tls = troubles.iter().any(|it| inspect::client_tls_advice(&it.reason).is_some());
-            let text = if is_tls { "no member answers at the endpoints. A certificate is refused" } else { text };
+            let text = if is_waiting {
+                "no member serves at the endpoints yet. The warning says what a member waits for, and what to do"
+            } else if troubles.iter().any(|it| inspect::client_tls_advice(&it.reason).is_some()) {
+                "no member answers at the endpoints. A certificate is refused"
+            } else {
+                "no member answers at the endpoints. Name running members with --endpoints. A new member serves \
+                 clients only once it has a quorum; until then, name its --listen-metrics-urls. With \
+                 --strict-first-start it waits for all initial members, and its log names them"
+            };
             return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });
         };
         // Endpoints of other clusters are skipped. The metrics do not tell the cluster.
@@ -148,13 +162,14 @@ impl Surveyor {
         for member in &mut members {
             // Advice names the first URL.
             member.client_urls.sort_by_key(|url| self.client.is_downgrade(url));
-            (member.observation, member.error) = match results.remove(&member.id) {
-                Some(Ok((client, answer))) => {
-                    self.clients.insert(member.id, client);
-                    (Some(answer.observation), String::new())
-                }
-                failed => (None, failed.and_then(|result| result.err()).unwrap_or_default()),
-            };
+            let result = results.remove(&member.id).unwrap_or_else(|| Err(Unanswered::default()));
+            let unanswered = result.as_ref().err().cloned().unwrap_or_default();
+            member.error = unanswered.error;
+            member.is_waiting = unanswered.is_waiting;
+            member.observation = result.ok().map(|(client, answer)| {
+                self.clients.insert(member.id, client);
+                answer.observation
+            });
         }
         let mut diagnosis = inspect::diagnose_at(&mut members, &self.members, &self.client_urls);
         for finding in &mut diagnosis.findings {
@@ -204,8 +219,8 @@ impl Surveyor {
         self.clients.get(&self.members.iter().find(is_quorate)?.id)
     }
 
-    /// Asks a member where it has last answered, or else at all its URLs. The error is empty if it has none.
-    async fn ask(&self, member: &MemberSurvey) -> std::result::Result<(Client, Answer), String> {
+    /// Asks a member where it has last answered, or else at all its URLs.
+    async fn ask(&self, member: &MemberSurvey) -> std::result::Result<(Client, Answer), Unanswered> {
         let given = self.endpoints.iter().filter(|(_, id)| *id == member.id).map(|(endpoint, _)| endpoint);
         let known = self.clients.get(&member.id);
         let urls: Vec<&String> = match known {
@@ -218,22 +233,27 @@ impl Surveyor {
                 None => self.ask_at(url).await,
             };
             match answer {
-                Ok((_, answer)) if answer.observation.id != member.id => Err(format!("{url}: another member is there")),
-                answer => answer.map_err(|error| format!("{url}: {}", probe::reason(&error))),
+                Ok((_, answer)) if answer.observation.id != member.id => {
+                    Err(Unanswered { error: format!("{url}: another member is there"), is_waiting: false })
+                }
+                Ok(answer) => Ok(answer),
+                Err(silence) => {
+                    Err(Unanswered { error: format!("{url}: {}", silence.reason()), is_waiting: silence.is_wait() })
+                }
             }
         };
         if urls.is_empty() {
-            return Err(String::new());
+            return Err(Unanswered::default());
         }
         Ok(select_ok(urls.into_iter().map(|url| Box::pin(ask_at(url)))).await?.0)
     }
 
-    async fn ask_at(&self, url: &str) -> quorate_client::Result<(Client, Answer)> {
+    async fn ask_at(&self, url: &str) -> std::result::Result<(Client, Answer), Silence> {
         let client = if self.is_trusted(url) { &self.client } else { &self.client.without_credentials()? };
         self.probe(client.to_members([url])?).await
     }
 
-    async fn probe(&self, client: Client) -> quorate_client::Result<(Client, Answer)> {
+    async fn probe(&self, client: Client) -> std::result::Result<(Client, Answer), Silence> {
         let anonymous = SurveyRequest { local: true, ..SurveyRequest::default() };
         let request = if self.is_trusted(&client.endpoints()[0]) { &self.request } else { &anonymous };
         let answer = probe(&client, request, self.timeout).await?;

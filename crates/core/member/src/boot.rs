@@ -85,25 +85,19 @@ pub fn identity(disk: &dyn Disk) -> Result<Option<Identity>, Fault> {
     if files::exists(disk, dirs::SETTING_ASIDE)? { Ok(None) } else { Log::identity_in(disk, dirs::LOG) }
 }
 
-/// Returns the members as of the last entry that is known to be committed. This recovers both logs, so pass an
-/// [`Overlay`](disk::Overlay) to change nothing.
-///
-/// # Errors
-/// If a log is missing or cannot be read.
-pub fn roster(disk: &dyn Disk, settings: store::Settings) -> Result<Roster, Fault> {
-    Ok(rosters(disk, settings)?.committed)
-}
-
 /// The members according to the two logs.
-pub(crate) struct Rosters {
+pub struct Rosters {
     /// After the last entry that is known to be committed.
     pub committed: Roster,
     /// After all entries. A crash can lose the knowledge that they are committed too.
     pub newest: Roster,
 }
 
-/// Like [`roster`], with the members after all entries.
-pub(crate) fn rosters(disk: &dyn Disk, settings: store::Settings) -> Result<Rosters, Fault> {
+/// Finds the members. This recovers both logs, so pass an [`Overlay`](disk::Overlay) to change nothing.
+///
+/// # Errors
+/// If a log is missing or cannot be read.
+pub fn rosters(disk: &dyn Disk, settings: store::Settings) -> Result<Rosters, Fault> {
     let (_, Recovered { entries, hard_state, .. }) = Log::open(disk, dirs::LOG, 0)?;
     let mut store = Store::open(disk, dirs::STORE, settings)?;
     force_new::foresee(&mut store, &entries);
@@ -143,25 +137,10 @@ pub fn open(
     core: core::Config,
     store: store::Settings,
 ) -> Result<Opened, Fault> {
-    open_sized(disk, identity, start, core, store, limits::LOG_SEGMENT_BYTES)
+    Ok(try_open(disk, identity, start, core, store, limits::LOG_SEGMENT_BYTES)?)
 }
 
-/// Like [`open`], with a custom segment size for the write-ahead log.
-///
-/// # Errors
-/// As [`open`].
-pub fn open_sized(
-    disk: &dyn Disk,
-    identity: Identity,
-    start: Start,
-    core: core::Config,
-    store: store::Settings,
-    log_segment_bytes: u64,
-) -> Result<Opened, Fault> {
-    Ok(try_open(disk, identity, start, core, store, log_segment_bytes)?)
-}
-
-/// Like [`open_sized`], with an error that tells lost logs from damaged ones.
+/// Like [`open`], with a segment size for the write-ahead log, and an error that tells lost logs from damaged ones.
 ///
 /// # Errors
 /// As [`open`].

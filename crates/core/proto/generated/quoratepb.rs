@@ -124,6 +124,9 @@ pub struct MemberSurvey {
     /// Why it did not answer. Empty if it could not be asked.
     #[prost(string, tag = "7")]
     pub error: ::prost::alloc::string::String,
+    /// Whether its start waits for other members. `error` then has the reason and the remedy.
+    #[prost(bool, tag = "11")]
+    pub is_waiting: bool,
     /// The rest is derived from the observations of all members.
     #[prost(enumeration = "member_survey::State", tag = "8")]
     pub state: i32,

@@ -165,7 +165,7 @@ fn apply_batch<'a>(
     Ok(entries)
 }
 
-/// What the caller needs to know about a request. Nobody waits for an entry whose id is zero.
+/// What the caller needs to know about a request. The id zero means that no client waits for the result.
 fn interest_in(id: RequestId, wanted: &dyn Fn(RequestId) -> Interest) -> Interest {
     if id == 0 { Interest::None } else { wanted(id) }
 }

@@ -194,7 +194,7 @@ impl Member {
         };
         let settings = tuning.store_settings(identity);
         let Opened { core, log, mut store, .. } =
-            boot::open_sized(&disk, identity, start, core, settings, tuning.log_segment_bytes)?;
+            boot::try_open(&disk, identity, start, core, settings, tuning.log_segment_bytes)?;
         // Space is freed as soon as Store finds the disk full.
         let full_disk = disk.clone();
         store.wait_when_full(Box::new(move |_| {

@@ -6,7 +6,7 @@ use cmdline::fail::troubles;
 use inspect::{measure_clock, members_of, observe, seconds};
 use proto::etcdserverpb::{MemberListRequest, MemberListResponse, StatusResponse};
 use proto::quoratepb::{Certificate, MemberSurvey, Observation, SurveyRequest};
-use quorate_client::{Client, Code, Error, ErrorKind, Trouble};
+use quorate_client::{Client, Code, Error, ErrorKind};
 use tokio::time::Instant;
 
 /// The client redials until its deadline, and has no event for a failed connection. It is polled at this interval.
@@ -23,8 +23,35 @@ pub struct Answer {
     pub serves_clients: bool,
 }
 
+/// Why there is no [`Answer`].
+pub enum Silence {
+    /// The member's start waits, for this reason.
+    Waiting(String),
+    Failed(Error),
+}
+
+impl Silence {
+    /// The cause at one endpoint.
+    pub fn reason(&self) -> String {
+        match self {
+            Silence::Waiting(reason) => reason.clone(),
+            Silence::Failed(error) => reason(error),
+        }
+    }
+
+    pub fn is_wait(&self) -> bool {
+        matches!(self, Silence::Waiting(_))
+    }
+}
+
+impl From<Error> for Silence {
+    fn from(error: Error) -> Silence {
+        Silence::Failed(error)
+    }
+}
+
 /// Asks the only endpoint of `client`. Fails at once if there is no connection.
-pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) -> quorate_client::Result<Answer> {
+pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) -> Result<Answer, Silence> {
     let refused = async {
         while client.troubles().iter().all(|trouble| trouble.answered) {
             tokio::time::sleep(REFUSAL_POLL_INTERVAL).await;
@@ -55,7 +82,7 @@ pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) 
                 serves_clients: true,
             })
         }
-        Err(error) if error.code() == Some(Code::DeadlineExceeded) || is_wrong_password(&error) => Err(error),
+        Err(error) if error.code() == Some(Code::DeadlineExceeded) || is_wrong_password(&error) => Err(error.into()),
         Err(_) => with_etcds_api(&until(deadline), status_and_list(&until(deadline))).await,
     }
 }
@@ -70,20 +97,15 @@ async fn status_and_list(client: &Client) -> quorate_client::Result<(StatusRespo
 async fn with_etcds_api(
     client: &Client,
     status_and_list: impl Future<Output = quorate_client::Result<(StatusResponse, Option<MemberListResponse>)>>,
-) -> quorate_client::Result<Answer> {
+) -> Result<Answer, Silence> {
     let sent = now();
     let page = async { (client.metrics_or_wait().await, now()) };
     let ((page, received), status) = tokio::join!(page, status_and_list);
     let (status, list) = match (status, &page) {
-        (_, Ok(page)) if page.is_waiting => {
-            return Err(Error::timed_out(vec![Trouble::unanswered(
-                client.endpoints().concat(),
-                page.text.trim().to_owned(),
-            )]));
-        }
+        (_, Ok(page)) if page.is_waiting => return Err(Silence::Waiting(page.text.trim().to_owned())),
         (Ok((status, list)), _) => (Some(status), list),
         (Err(_), Ok(page)) if page.text.contains("etcd_server_id") => (None, None),
-        (Err(error), _) => return Err(error),
+        (Err(error), _) => return Err(error.into()),
     };
     let id = status.as_ref().and_then(|status| status.header).map(|header| header.member_id);
     let page = page.map_err(|error| reason(&error)).and_then(|page| match id {
@@ -117,6 +139,6 @@ pub fn is_wrong_password(error: &Error) -> bool {
 }
 
 /// The cause of an error at one endpoint.
-pub fn reason(error: &Error) -> String {
+fn reason(error: &Error) -> String {
     troubles(error).first().map_or_else(|| error.to_string(), |trouble| trouble.reason.clone())
 }

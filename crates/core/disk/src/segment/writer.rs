@@ -36,7 +36,7 @@ pub struct SegmentWriter {
     len: u64,
     chain: u32,
     synced: u64,
-    /// The length up to which the file is preallocated.
+    /// The length of the file after its preallocation.
     allocated: u64,
     /// Why nothing more may be written.
     broken: Option<&'static str>,
@@ -151,7 +151,8 @@ impl SegmentWriter {
             self.broken = Some("an earlier write to this segment failed");
             if crate::is_full(&error) {
                 // If the rollback fails too, the disk is not just full, and a retry will not help.
-                self.roll_back(start)?;
+                let borrowed_bytes: usize = borrowed.iter().map(|(_, part)| part.len()).sum();
+                self.roll_back(start, start + (self.staged.len() + borrowed_bytes) as u64)?;
                 self.broken = None;
             }
             return Err(error);
@@ -166,9 +167,9 @@ impl SegmentWriter {
     /// Preallocates `bytes` in total. Unused space is truncated by [`SegmentWriter::seal`] or on resume. If
     /// preallocation fails, the segment grows as it is written.
     pub fn allocate(&mut self, bytes: u64) {
-        self.allocated = bytes.min(SEGMENT_BYTES_MAX);
         // A full disk is reported by the first append that fails.
-        let _ = self.file.allocate(self.allocated);
+        let _ = self.file.allocate(bytes.min(SEGMENT_BYTES_MAX));
+        self.allocated = self.file.len().unwrap_or(0);
     }
 
     /// Truncates preallocated space and syncs. After this, a successor may be created.
@@ -308,14 +309,31 @@ impl SegmentWriter {
         }
     }
 
-    /// Removes the partial data of a failed write.
-    fn roll_back(&self, start: u64) -> io::Result<()> {
-        self.file.truncate(start)?;
-        if self.allocated > start {
-            // After a crash, a file without its preallocated end would look as if it had been cut.
-            let _ = self.file.allocate(self.allocated);
+    /// Removes the partial data of a failed write from `start` to `end`. The file keeps its preallocated length, because
+    /// it would otherwise look as if it had been cut, should the process be killed now.
+    fn roll_back(&self, start: u64, end: u64) -> io::Result<()> {
+        let length = self.allocated.max(start);
+        self.file.truncate(length)?;
+
+        match self.erase(start, end.min(length)) {
+            // A file system that copies on write needs space even for the zeros.
+            Err(error) if crate::is_full(&error) => {
+                self.file.truncate(start)?;
+                self.file.truncate(length)?;
+            }
+            erased => erased?,
         }
         self.file.sync()
+    }
+
+    /// Writes zeros from `start` to the last other byte before `end`. Later blocks may have no space on the disk.
+    fn erase(&self, start: u64, end: u64) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        self.file.read_to_vec(start, (end - start) as usize, &mut bytes)?;
+        let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else { return Ok(()) };
+
+        bytes.fill(0);
+        self.file.write_at(start, &[&bytes[..=last]])
     }
 
     fn check_usable(&self) -> io::Result<()> {

@@ -299,6 +299,25 @@ fn frames_stay_staged_while_the_disk_is_full() {
 }
 
 #[test]
+fn a_rollback_erases_the_partial_write_and_keeps_the_preallocated_length() {
+    for seed in 0..20 {
+        let disk = SimDisk::new(seed, SimFaults::default());
+        let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();
+        writer.append(&[(1, &[b"before"])]).unwrap();
+        // The simulated disk does not preallocate.
+        writer.file().truncate(2000).unwrap();
+        writer.allocate(2000);
+
+        disk.set_faults(SimFaults { capacity_bytes: Some(3000), ..SimFaults::default() });
+        assert!(disk::is_full(&writer.append(&[(1, &[&[1; 5000]])]).unwrap_err()));
+
+        let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
+        assert_eq!((bodies(&frames), ending), (vec![b"before".to_vec()], Ending::Clean));
+        assert_eq!(writer.file().len().unwrap(), 2000);
+    }
+}
+
+#[test]
 fn a_failed_rollback_is_not_reported_as_a_full_disk() {
     let disk = faultless_disk();
     let mut writer = SegmentWriter::create(&disk, PATH, HEADER).unwrap();

@@ -208,7 +208,8 @@ mod tests {
     #[test]
     fn no_empty_cluster_begins_beside_a_restored_peer() {
         for is_current in [false, true] {
-            let (mut founder, mut joining) = (Check::of_founder(Needs::EachPeer), Check::new(Needs::EachPeer));
+            let mut founder = Check::of_founder(Needs::EachPeer);
+            let mut joining = Check::new(Needs::EachPeer);
             for check in [&mut founder, &mut joining] {
                 check.record(MemberId(2), EMPTY);
                 check.record(MemberId(3), Answer::NeverRan { is_current, is_restored: true });
@@ -222,7 +223,8 @@ mod tests {
 
     #[test]
     fn a_history_is_unconfirmed_if_all_peers_that_list_the_member_say_so() {
-        let (listed, mut confirmed) = ([Member { id: MemberId(1), ..Member::default() }], HistorySummary::default());
+        let listed = [Member { id: MemberId(1), ..Member::default() }];
+        let mut confirmed = HistorySummary::default();
         confirmed.is_confirmed = true;
         for summary in [None, Some(&confirmed)] {
             let mut check = Check::new(Needs::EachPeer);

@@ -71,7 +71,7 @@ impl HistorySummary {
     /// Whether this member was just restored, although `other` has seen it run. That peer would undo the restore, even
     /// if its history began with the same backup.
     fn is_restored_again(&self, other: &HistorySummary) -> bool {
-        // Any other summary has an empty list, whoever has run.
+        // Only a member that has run or was restored lists the members that it has not seen run.
         let lists_awaited = other.has_run || other.lineage.is_restored();
         self.is_unused_restore && lists_awaited && !other.awaited.contains(&self.id)
     }

@@ -155,6 +155,10 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |member: &MemberSurvey| {
         let (name, error, severity) = (&member.name, &member.error, severity_of_loss(cluster, member));
         let mut found = match (member.state(), tls_error(cluster.members, member)) {
+            _ if member.is_waiting => {
+                let next = ("Do what it asks for. Its log has the same reason, on its machine", READ_LOG);
+                finding("waiting", severity, format!("{name} waits, and does not serve yet"), error.clone(), next)
+            }
             (_, Some(tls)) if is_new(member) => {
                 finding("tls", severity, format!("member {name} cannot join because of a TLS error"), tls, CHECK_TLS)
             }

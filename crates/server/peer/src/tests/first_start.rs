@@ -9,7 +9,8 @@ const ADDED: u64 = 2;
 
 #[tokio::test]
 async fn a_new_member_accepts_messages_from_checked_peers() {
-    let (one, mut two) = (node(1).await, node(ADDED).await);
+    let one = node(1).await;
+    let mut two = node(ADDED).await;
     two.peers.begin_first_start_check(Check::new(Needs::EachPeer));
     // A pipeline message from an unknown sender that cannot be checked.
     let posted = wire::encode(&message(MessageKind::Heartbeat, 1, ADDED, 4));
@@ -26,7 +27,8 @@ async fn a_new_member_accepts_messages_from_checked_peers() {
 
 #[tokio::test]
 async fn a_member_that_has_run_is_notified_and_drops_messages() {
-    let (one, mut lost) = (node(1).await, node(HAS_RUN).await);
+    let one = node(1).await;
+    let mut lost = node(HAS_RUN).await;
     lost.peers.begin_first_start_check(Check::new(Needs::EachPeer));
     lost.set_peers(&[&one]);
     lost.expect(Event::HasRun(one.url.clone())).await;
@@ -42,12 +44,15 @@ async fn a_member_that_has_run_is_notified_and_drops_messages() {
 
 #[tokio::test]
 async fn a_restored_member_hears_a_peer_that_has_moved() {
-    let (moved, summary) = (node(1).await, member::history::HistorySummary::default().to_string());
+    let moved = node(1).await;
+    let summary = member::history::HistorySummary::default().to_string();
     for header in [("x-peerurls", moved.url.as_str()), ("x-quorate-history", &summary)] {
-        let (restored, closed) = (node(ADDED).await, Ports::reserve());
+        let restored = node(ADDED).await;
+        let closed = Ports::reserve();
         restored.peers.transport.sender_filter.begin_after_restore();
         restored.peers.set_remotes([(MemberId(1), vec![format!("http://127.0.0.1:{}", closed.port(0))])].into());
-        let (headers, posted) = ([VALID_HEADERS, &[header]].concat(), message(MessageKind::Heartbeat, 1, ADDED, 4));
+        let headers = [VALID_HEADERS, &[header]].concat();
+        let posted = message(MessageKind::Heartbeat, 1, ADDED, 4);
         assert_eq!(send_request(&restored, "POST /raft", &headers, wire::encode(&posted)).await.0, 204);
         until("the peer is checked", async || {
             restored.peers.transport.sender_filter.accepts(MemberId(1)).then_some(())
@@ -58,7 +63,8 @@ async fn a_restored_member_hears_a_peer_that_has_moved() {
 
 #[tokio::test]
 async fn a_peer_is_asked_again_when_its_answer_no_longer_suffices() {
-    let (voter, two) = (node(HAS_RUN).await, node(ADDED).await);
+    let voter = node(HAS_RUN).await;
+    let two = node(ADDED).await;
     let filter = &two.peers.transport.sender_filter;
     filter.begin(Check::of_strict_join());
     let listed = [HAS_RUN, ADDED].map(|id| store::roster::Member { id: MemberId(id), ..Default::default() });

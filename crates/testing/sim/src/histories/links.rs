@@ -104,10 +104,13 @@ impl World {
             if asked.is_empty() || peer.identity.cluster_id != own.identity.cluster_id {
                 continue;
             }
-            let (me, listed, summary) = (own.id(), peer.list(), peer.summary());
+            let me = own.id();
+            let listed = peer.list();
+            let summary = peer.summary();
             let answer = Answer::of(me, &listed, Some(&summary), summary.has_leader);
             if answer == Answer::HasRun {
-                let (disk, id) = (own.disk.clone(), own.id());
+                let disk = own.disk.clone();
+                let id = own.id();
                 self.state.machines[at].directory.was_told = true;
                 self.remember_run(&disk, id);
                 return self.exit(at, Exit::Failed(format!("m{other} has seen it run")));
@@ -130,7 +133,8 @@ impl World {
     pub fn deliver_all(&mut self) {
         for _ in 0..BURST_MAX {
             let Some((from, message)) = self.network.pop_front() else { return };
-            let (id, is_snapshot) = (message.to, message.kind == MessageKind::Snap);
+            let id = message.to;
+            let is_snapshot = message.kind == MessageKind::Snap;
             let has_arrived = self.receiver(from, id).is_some_and(|to| self.deliver(from, to, message));
             if is_snapshot {
                 let outcome = if has_arrived { SnapshotOutcome::Delivered } else { SnapshotOutcome::Failed };
@@ -162,13 +166,15 @@ impl World {
             if !self.has_mutant(Mutant::IgnoresSummaryOfSnapshot) && self.finds_apart(to, from) {
                 return false;
             }
-            let ((meta, content), trail) = (self.running(from).snapshot(), self.applied_trail(from));
+            let (meta, content) = self.running(from).snapshot();
+            let trail = self.applied_trail(from);
             let receiver = self.running(to);
             content.store(&receiver.disk, meta.index).expect("the disk is healthy");
             receiver.incoming = Some(trail);
             message.snapshot = Some(Snapshot { meta, data: bytes::Bytes::new() });
         }
-        let (kind, before) = (message.kind, self.before_delivery(from, to));
+        let kind = message.kind;
+        let before = self.before_delivery(from, to);
         self.step(to, Input::Message(message));
         if matches!(kind, MessageKind::App | MessageKind::Snap | MessageKind::Heartbeat) {
             self.check_delivery(from, to, kind, before);

@@ -258,7 +258,8 @@ impl World {
 
     /// The same files always get the same damage, so that the order of events on different machines does not matter.
     fn damaged(&self, at: usize) -> Option<Directory> {
-        let (mut directory, mut files) = (self.directory(at).clone(), self.directory(at).files.to_vec());
+        let mut directory = self.directory(at).clone();
+        let mut files = self.directory(at).files.to_vec();
         let file = files.iter_mut().find(|file| file.path.starts_with(dirs::STORE) && file.path.ends_with(".rev"))?;
         (*file, _) = file.damaged(Damage::Flip, &mut Rng::with_seed(hash_of(&file.bytes)))?;
         directory.set_files(files);
@@ -276,7 +277,8 @@ impl World {
             // A trail would tell this restore from a bootstrap, with which it may form a cluster.
             return false;
         }
-        let (image, source) = (process.snapshot().1.bytes, hash_of((writes, leases, is_stopped)));
+        let image = process.snapshot().1.bytes;
+        let source = hash_of((writes, leases, is_stopped));
         for at in self.machines() {
             let count = if at < self.state.founders { self.state.founders } else { self.processes.len() };
             let (identity, members) = initial_cluster(at, count, TOKEN);
@@ -284,7 +286,8 @@ impl World {
                 trail: Trail::restored(hash_of((source, count)), Index(count as u64)),
                 ..Default::default()
             };
-            let (disk, machine) = (restored.to_disk(), &mut self.state.machines[at]);
+            let disk = restored.to_disk();
+            let machine = &mut self.state.machines[at];
             let cluster = RestoredCluster { members, index: Index(count as u64), term: Term(1), ..Default::default() };
             boot::restore(&disk, identity, &image, &cluster, machine.flags.store_settings(identity))
                 .expect("a whole image is restored on an empty disk");

@@ -161,7 +161,8 @@ impl Process {
     }
 
     pub fn snapshot(&self) -> (SnapshotMeta, Content) {
-        let (plan, mut bytes) = (self.view.image().expect("the disk is healthy"), Vec::new());
+        let plan = self.view.image().expect("the disk is healthy");
+        let mut bytes = Vec::new();
         let written = plan.write(&mut |part| {
             bytes.extend_from_slice(part);
             Ok(())

@@ -30,7 +30,8 @@ impl World {
     fn would_replace(&self, from: usize, to: usize) -> bool {
         let id = self.process(to).map(Process::id);
         let is_receiver = |member: &Member| id.map_or_else(|| is_at(member, to), |id| member.id == id);
-        let (sent, own) = (self.trail(from), self.trail(to));
+        let sent = self.trail(from);
+        let own = self.trail(to);
         sent.differs_from(own) || (own.is_restored && !own.has_request && sent.ran.iter().any(is_receiver))
     }
 
@@ -150,7 +151,8 @@ impl World {
 
     /// A history that is not established must not serve if a former peer, which has never run in it, calls.
     fn check_superseding(&self, at: usize) {
-        let (leader, trail) = (self.process(at).expect("a serving member is running"), self.trail(at));
+        let leader = self.process(at).expect("a serving member is running");
+        let trail = self.trail(at);
         let is_former_peer = |other: usize, peer: &Process| {
             let has_run = |id| self.trail(other).has_run(id);
             let is_listed = |id| peer.roster().get(id).is_some() && has_run(id);

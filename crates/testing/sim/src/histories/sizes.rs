@@ -55,7 +55,8 @@ pub fn run(seed: u64, options: Options) -> Counts {
     let draw_size = |rng: &mut Rng| SIZES[rng.usize(..SIZES.len())];
     let mut release = Release::install(seed, draw_size(rng), MACHINES_MAX, options);
     for _ in 0..STEPS {
-        let (size, at) = (draw_size(rng), rng.usize(..MACHINES_MAX.min(release.wanted + 1)));
+        let size = draw_size(rng);
+        let at = rng.usize(..MACHINES_MAX.min(release.wanted + 1));
         let step = match rng.u8(..20) {
             0..=4 => Step::Upgrade(size),
             5 | 6 => Step::Interrupt(size, rng.usize(1..=4)),
@@ -115,7 +116,8 @@ impl Release {
     }
 
     fn take(&mut self, step: Step) {
-        let (listed, world) = (self.world.state.founders, &mut self.world);
+        let listed = self.world.state.founders;
+        let world = &mut self.world;
         world.note(format_args!("{step:?}, with a list of {listed}"));
         match step {
             Step::Upgrade(size) => {

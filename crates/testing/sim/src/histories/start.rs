@@ -307,7 +307,7 @@ impl World {
         let config = self.core_config(at, identity.member_id);
         let incarnation = config.incarnation;
         let settings = store::Settings { accepted_members, ..flags.store_settings(identity) };
-        let opened = boot::open_sized(disk, identity, start, config, settings, SEGMENT_BYTES)?;
+        let opened = boot::try_open(disk, identity, start, config, settings, SEGMENT_BYTES)?;
         boot::record_forced(disk, flags.is_forced)?;
         self.follow_start(at, disk, &opened)?;
 

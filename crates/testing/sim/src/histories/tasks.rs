@@ -53,7 +53,8 @@ impl World {
         let voters = &own.core.conf_state().voters;
         let has_majority = voters.iter().filter(|id| !reporters.contains(id)).count() > voters.len() / 2;
         let may_refute = !is_applied && has_majority && own.core.status().leader_changes > 0;
-        let (disk, is_first_start) = (own.disk.clone(), own.first_start.is_some());
+        let disk = own.disk.clone();
+        let is_first_start = own.first_start.is_some();
         if may_refute && self.read(at) {
             self.running(at).has_refuted = true;
             return;

@@ -196,7 +196,8 @@ impl World {
     /// and so before open connections are checked again.
     pub fn settle(&mut self, load: Load) {
         let mut loads = [if load == Load::Writes { self.state.load_rounds } else { 0 }; MACHINES_MAX];
-        let (mut last, mut quiet) = (None, 0);
+        let mut last = None;
+        let mut quiet = 0;
         for round in 1..=ROUNDS_MAX {
             let is_recheck = round % RECHECK_ROUNDS == 0;
             if quiet == 0 {
@@ -275,8 +276,12 @@ impl World {
     fn describe(&self, at: usize) -> String {
         let Machine { directory, exit, .. } = &self.state.machines[at];
         let Some(process) = self.process(at) else { return format!("down ({exit:?}), holds {:?}", directory.writes) };
-        let (id, status, members) = (process.id(), process.core.status(), process.core.conf_state());
-        let (term, leader, lineage) = (status.term, status.leader, process.lineage());
+        let id = process.id();
+        let status = process.core.status();
+        let members = process.core.conf_state();
+        let term = status.term;
+        let leader = status.leader;
+        let lineage = process.lineage();
         format!("{id:x} in term {term} of {leader:x}, {:x?}, {lineage}, holds {:?}", members.voters, directory.writes)
     }
 }

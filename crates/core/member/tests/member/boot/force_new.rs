@@ -63,7 +63,7 @@ fn histories() -> Vec<(&'static str, Vec<Content>, Vec<Content>)> {
 }
 
 fn start(disk: &SimDisk, start: Start) -> Result<Opened, Fault> {
-    boot::open_sized(disk, IDENTITY, start, config(), settings(), SEGMENT_BYTES)
+    Ok(boot::try_open(disk, IDENTITY, start, config(), settings(), SEGMENT_BYTES)?)
 }
 
 fn append(first: u64, term: u64, contents: &[Content], commit: Option<u64>) -> Append {
@@ -127,7 +127,7 @@ fn expect_sole_member(mut disk: SimDisk, puts: i64, case: &str) {
     let last = recovered.entries.len() as u64;
     log.append(&[Append { entries: recovered.entries, ..append(1, recovered.hard_state.term.0, &[], Some(last)) }])
         .unwrap();
-    assert_eq!(ids(&boot::roster(&joined, settings()).unwrap()), [ME], "{case}");
+    assert_eq!(ids(&boot::rosters(&joined, settings()).unwrap().committed), [ME], "{case}");
 }
 
 fn ids(roster: &store::roster::Roster) -> Vec<u64> {

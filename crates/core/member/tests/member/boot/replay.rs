@@ -97,7 +97,7 @@ fn later_entries_show_that_an_addition_was_accepted() {
     for trace in ["promote 2", "publish 2", "remove 2"] {
         let texts = ["learner 1 a", "learner 2 b", trace, "remove 1"];
         let (disk, expected) = member(&texts, 2, false);
-        let predicted = boot::roster(&disk::Overlay::new(&disk), limit(1)).unwrap();
+        let predicted = boot::rosters(&disk::Overlay::new(&disk), limit(1)).unwrap().committed;
         assert_eq!(predicted.conf_state(), expected.conf_state(), "{trace}");
         let mut opened = boot::open(&disk, IDENTITY, Start::Join, config(), limit(1)).unwrap();
         assert_eq!(apply(&mut opened.store, &[&["voter 7 own"], &texts[..]].concat()).unwrap(), expected, "{trace}");

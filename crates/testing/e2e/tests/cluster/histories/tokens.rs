@@ -30,7 +30,9 @@ async fn they_wait_and_say_why_until_they_are_told_to_begin_anew() {
         let output =
             command::run(doctor.args(["--endpoints", &member.client_url(), "--command-timeout=40s", "doctor"]), b"");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(text.split_whitespace().collect::<Vec<_>>().join(" ").contains(WAITING), "{text}");
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(text.contains(WAITING), "{text}");
+        assert!(!text.contains("no member answers") && !text.contains("It has stopped"), "{text}");
     }
 
     // A restart of the survivor does not end the wait.

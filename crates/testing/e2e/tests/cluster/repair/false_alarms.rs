@@ -57,8 +57,6 @@ async fn a_member_that_was_killed_with_a_full_disk_votes_at_once() {
     disk.fail_writes(&log, Errno::NOSPC);
     put(&cluster.members[0], "last").await;
     until("a write is repeated", async || (disk.affected_calls() > 1).then_some(())).await;
-    disk.hang(&log);
-    until("the member is between two attempts", async || (disk.affected_calls() > 0).then_some(())).await;
     cluster.crash_all();
     disk.release();
 
