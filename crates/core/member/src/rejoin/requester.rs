@@ -146,11 +146,15 @@ pub(super) fn is_bootstrap(own: &[HistorySummary]) -> bool {
 
 /// Whether the files have committed entries that none of the `peers` has yet. The member must then wait instead of
 /// asking: either they catch up, or they continue without those entries and there is an [`objection`].
+///
+/// Any part of the files can show that. The summary of the whole ends early, or lacks its marks, if the store is damaged.
 pub fn is_ahead(own: &[HistorySummary], peers: &[HistorySummary]) -> bool {
     let precedes = |peer: &HistorySummary, own: &HistorySummary| {
-        peer.lineage.applied < own.lineage.applied && own.relation(peer) == Relation::Same
+        // A restore has no marks to compare until it has a leader.
+        let may_follow = own.relation(peer) == Relation::Same || peer.lineage.is_fresh_restore();
+        may_follow && peer.lineage.applied < own.lineage.applied
     };
-    !peers.is_empty() && own.first().is_some_and(|own| peers.iter().all(|peer| precedes(peer, own)))
+    !peers.is_empty() && peers.iter().all(|peer| own.iter().any(|part| precedes(peer, part)))
 }
 
 /// The next step of the member at `peer_urls`. All `reports` must come from its cluster.

@@ -7,8 +7,9 @@ use sim::histories::{Counts, Event, Mutant, Options, Rule, random};
 
 const SEEDS: u64 = 300;
 /// Seeds with rare cases: two backups with one revision, a backup with only an alarm, a leader that has not published, a
-/// second leader with the same id, a second forced start, and a member that joins an unconfirmed history.
-const RARE_SEEDS: [u64; 6] = [2379, 11429, 5869, 8892, 8405, 4528];
+/// second leader with the same id, a second forced start, a member that joins an unconfirmed history, and three damaged
+/// stores that are ahead of their peers.
+const RARE_SEEDS: [u64; 9] = [2379, 11429, 5869, 8892, 8405, 4528, 1452, 5294, 12090];
 
 /// Each mutant, the rule that it breaks, and a case that shows it.
 const MUTANTS: [(Mutant, Rule, &str); 25] = [
