@@ -109,6 +109,24 @@ pub const WATCH_QUEUED_BYTES_MAX: usize = 4 << 20;
 /// Revisions in one response while catching up (etcd: 1000).
 pub const WATCH_CATCH_UP_REVISIONS: i64 = 1_000;
 
+/// Changed keys of one range whose history is searched in the index. A watcher of more reads all changes.
+pub const WATCH_SEARCHED_KEYS_MAX: usize = 1 << 16;
+
+/// Changes that Hub remembers for the next responses of watchers that catch up. Each takes 16 bytes.
+pub const WATCH_SELECTED_CHANGES_MAX: usize = 1 << 19;
+
+/// How long a progress request makes its stream eager. Kubernetes' API server does not ask again for 100 ms.
+pub const WATCH_EAGER_MS: u64 = 150;
+
+/// Two progress requests within this time show that the second one had to wait for that pause of the API server.
+pub const WATCH_POLL_MS: u64 = 108;
+
+/// How long the stream is then notified at a fixed pace.
+pub const WATCH_PACED_MS: u64 = 500;
+
+/// The shortest time between two such notifications.
+pub const WATCH_PACE_MS: u64 = 15;
+
 /// Watches that one pass over history serves together (etcd: 512).
 pub const WATCH_CATCH_UP_BATCH: usize = 512;
 
@@ -132,6 +150,9 @@ pub const CHECKPOINT_PROPOSALS_PER_POLL: usize = 20;
 
 /// The interval between comparisons of hash chains. A diverged member is detected within a second.
 pub const CHAIN_CHECK_INTERVAL_MS: u64 = 500;
+
+/// The same while all members have agreed, and nothing has changed since.
+pub const CHAIN_IDLE_INTERVAL_MS: u64 = 60_000;
 
 /// A peer that does not report its hash chain within this time is left out of the comparison.
 pub const CHAIN_REPORT_TIMEOUT_MS: u64 = 400;
