@@ -19,14 +19,11 @@ const READ_BYTES: usize = 128 << 10;
 /// The size of one read of [`events_from`], whose callers often need only a few events.
 const SHORT_READ_BYTES: usize = 16 << 10;
 
-/// If a span of revisions has too many changes of some keys, one that is this many times shorter is tried.
-const SPAN_DIVISOR: i64 = 8;
-
 /// [`each_size`] follows this many changes of every key, so that one busy key does not hide the others.
 const CHANGES_PER_KEY_MIN: usize = 4;
 
 /// Events in revision order, from [`View::history`](crate::View::history) or
-/// [`View::history_of`](crate::View::history_of). Later changes and compactions do not affect the iterator.
+/// [`View::selected_history`](crate::View::selected_history). Later changes and compactions do not affect the iterator.
 #[derive(Debug)]
 pub struct History {
     walk: Walk,
@@ -44,26 +41,11 @@ impl History {
         History { next: walk.next(), walk, selection: None, upto, read_bytes: 0 }
     }
 
-    /// See [`View::history_of`](crate::View::history_of).
-    pub(crate) fn of(context: &ReadContext<'_>, keys: KeyRange<'_>, from: i64, changes_max: usize) -> Option<History> {
-        let (mut newest, mut scan) = (Vec::new(), context.keys.scan(keys).changed_after(from - 1));
-        while let Some((_, head)) = scan.next() {
-            if newest.len() == changes_max {
-                return None;
-            }
-            newest.push(head.modified);
-        }
-        let mut upto = context.revision;
-        loop {
-            if let Some(changes) = changes_in(context.log, &newest, from, upto, changes_max) {
-                let (walk, selection) = (context.log.walk_in(0, 0), Some(changes.into_iter().peekable()));
-                return Some(History { walk, selection, next: None, upto, read_bytes: 0 });
-            }
-            upto = from + (upto - from) / SPAN_DIVISOR;
-            if upto - from < changes_max as i64 {
-                return None;
-            }
-        }
+    /// The history that consists of these changes.
+    pub(crate) fn of(log: &Log, changes: &[Revision], upto: i64) -> History {
+        let found: Vec<Found> = changes.iter().filter_map(|revision| log.find(*revision)).collect();
+        let selection = Some(found.into_iter().peekable());
+        History { walk: log.walk_in(0, 0), selection, next: None, upto, read_bytes: 0 }
     }
 
     /// The last main revision that this history covers.
@@ -111,22 +93,19 @@ impl Iterator for History {
     }
 }
 
-/// The changes in `from..=upto` of the keys with these newest changes, in order. `None` if there are too many.
-fn changes_in(log: &Log, newest: &[Revision], from: i64, upto: i64, max: usize) -> Option<Vec<Found>> {
-    let mut changes = Vec::new();
-    for &later in newest {
-        let mut next = log.newest_at(later, upto);
-        while let Some(found) = next.filter(|found| found.entry.revision.main >= from) {
-            if changes.len() == max {
-                return None;
-            }
-            changes.push(found);
-            next =
-                found.entry.previous.filter(|previous| previous.main >= from).and_then(|previous| log.find(previous));
+/// See [`View::compaction_that_frees`](crate::View::compaction_that_frees).
+pub(crate) fn compaction_that_frees(context: &ReadContext<'_>, bytes: u64) -> Option<i64> {
+    let ReadContext { log, compacted, .. } = *context;
+    let mut freed = 0;
+
+    for Found { entry, .. } in log.walk_from(Revision { main: compacted + 1, sub: 0 }, 0) {
+        let replaced = entry.previous.and_then(|previous| log.find(previous));
+        freed += replaced.map_or(0, |found| u64::from(found.entry.size));
+        if freed >= bytes {
+            return Some(entry.revision.main);
         }
     }
-    changes.sort_unstable_by_key(|found| found.entry.revision);
-    Some(changes)
+    None
 }
 
 /// See [`View::each_history_size`](crate::View::each_history_size).

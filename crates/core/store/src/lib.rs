@@ -59,6 +59,7 @@ mod records;
 mod response_size;
 mod restore;
 mod revlog;
+mod selection;
 mod settings;
 mod state;
 mod stats;
@@ -96,6 +97,7 @@ pub use reply::{
 pub use restore::RestoredCluster;
 pub use revision::Revision;
 pub use roster::{Change, ChangeKind, Roster};
+pub use selection::Selection;
 pub use settings::Settings;
 pub use stats::Stats;
 pub use storage::{BlockedSweep, IndexWriter, Prefix, Scrub, Survey, remove_index_of};

@@ -75,7 +75,7 @@ impl OwnedReadContext {
 pub(crate) struct Version {
     pub(crate) modified: Revision,
     pub(crate) location: Location,
-    /// Only those of the newest version are in memory.
+    /// Only those of the newest version are in memory. Those of a recent one may follow from them.
     numbers: Option<Numbers>,
 }
 
@@ -95,6 +95,13 @@ impl Version {
     /// The version that a change in the log has written. `None` for a deletion.
     pub(crate) fn of(found: &Found) -> Option<Version> {
         (!found.entry.tombstone).then(|| Version::new(found.entry.revision, found.location()))
+    }
+
+    /// Adds the numbers that follow from those of the key's newest put, if `later_changes` have followed this one.
+    pub(crate) fn before(self, newest: Numbers, later_changes: i64) -> Version {
+        let was_recreated = newest.created > self.modified.main;
+        let numbers = Numbers { version: newest.version - later_changes, ..newest };
+        Version { numbers: (!was_recreated).then_some(numbers), ..self }
     }
 
     /// Bytes of its record.

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use crate::fault::Fault;
 use crate::keys::Scan;
-use crate::read_context::{ReadContext, Version};
+use crate::read_context::{Numbers, ReadContext, Version};
 use crate::revlog::lookup::SEARCHES_MAX;
 
 /// A batch ends early when its keys have this many bytes.
@@ -21,8 +21,12 @@ pub(crate) fn each_version(
     expected: usize,
     mut visit: impl FnMut(&[u8], Version) -> Result<ControlFlow<()>, Fault>,
 ) -> Result<(), Fault> {
-    // The bytes of all keys; the end and the version of each key; the newest changes of those that need a search.
-    let (mut keys, mut batch, mut changed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    // The end of each key in `keys`, its version, and the numbers of its newest put unless it is deleted.
+    let mut batch = Vec::new();
+    // The newest changes of the keys that need a search.
+    let mut changed = Vec::new();
+
     loop {
         while batch.len() < expected.clamp(1, SEARCHES_MAX)
             && keys.len() < BATCH_BYTES_MAX
@@ -42,14 +46,23 @@ pub(crate) fn each_version(
                 Some(version)
             };
             keys.extend_from_slice(key);
-            batch.push((keys.len(), version));
+            let newest = Numbers { created: head.created, version: head.version };
+            batch.push((keys.len(), version, (!head.is_tombstone()).then_some(newest)));
         }
         if batch.is_empty() {
             return Ok(());
         }
-        context.log.newest_at_each(&mut changed, at, |number, found| batch[number].1 = Version::of(&found));
+
+        context.log.newest_at_each(&mut changed, at, |number, found, later_changes| {
+            let (_, version, newest) = &mut batch[number];
+            *version = Version::of(&found);
+            if let Some((newest, later_changes)) = newest.zip(later_changes) {
+                *version = version.map(|version| version.before(newest, later_changes));
+            }
+        });
+
         let mut start = 0;
-        for (end, version) in batch.drain(..) {
+        for (end, version, _) in batch.drain(..) {
             if let Some(version) = version
                 && visit(&keys[start..end], version)?.is_break()
             {

@@ -31,6 +31,7 @@ use crate::revision::Revision;
 use crate::revlog::item::kv_start_of;
 use crate::revlog::log::Log;
 use crate::roster::Roster;
+use crate::selection::Selection;
 use crate::settings::Settings;
 use crate::snapshot::{self, Metadata};
 use crate::state::State;
@@ -299,7 +300,30 @@ impl View {
     /// their records, and has at most `changes_max` events, so it may end early ([`History::upto`]). `None` if the keys
     /// change too often for that.
     pub fn history_of(&self, keys: KeyRange<'_>, from: i64, changes_max: usize) -> Option<History> {
-        History::of(&self.context(), keys, from, changes_max)
+        let selection =
+            self.select_changes(keys, from, changes_max, changes_max).filter(Selection::is_worth_reading)?;
+        Some(self.selected_history(&selection, from, changes_max))
+    }
+
+    /// Finds changes of some keys from main revision `from` on, which is not below the compacted revision. Reads nothing.
+    ///
+    /// If no more than a `few` keys have changed, it finds no more than a `few` changes. Up to `keys_max` keys are
+    /// searched if their changes are a small part of the log. `None` if the keys change too often.
+    pub fn select_changes(&self, keys: KeyRange<'_>, from: i64, few: usize, keys_max: usize) -> Option<Selection> {
+        Selection::of(&self.context(), keys, from, few, keys_max)
+    }
+
+    /// The events of about `count` selected changes from main revision `from` on, which is not below the compacted
+    /// revision. The selection is from this View or an earlier one.
+    pub fn selected_history(&self, selection: &Selection, from: i64, count: usize) -> History {
+        let (changes, upto) = selection.part(from, count);
+        History::of(self.log(), changes, upto)
+    }
+
+    /// The lowest revision whose compaction frees `bytes`, if the history has that many. Reads nothing, but takes time
+    /// linear in the changes up to that revision.
+    pub fn compaction_that_frees(&self, bytes: u64) -> Option<i64> {
+        history::compaction_that_frees(&self.context(), bytes)
     }
 
     /// Like [`View::history`], but returns one event at a time, with its main revision, and can start within a revision.

@@ -96,14 +96,21 @@ impl Log {
     }
 
     /// [`Log::newest_at`] for up to [`SEARCHES_MAX`] keys. `later` has a change and a number for each key, and is
-    /// overwritten. Calls `found` with the number and the result, if there is one.
+    /// overwritten. Calls `found` with the number and the result, if there is one. It also gets the count of the changes
+    /// that the search has passed, unless it has skipped some.
     ///
     /// Each round follows one pointer of every key, in revision order. Keys that changed at about the same time then
     /// share the search for a page of the index.
-    pub(crate) fn newest_at_each(&self, later: &mut [(Revision, usize)], at: i64, mut found: impl FnMut(usize, Found)) {
+    pub(crate) fn newest_at_each(
+        &self,
+        later: &mut [(Revision, usize)],
+        at: i64,
+        mut found: impl FnMut(usize, Found, Option<i64>),
+    ) {
         assert!(later.len() <= SEARCHES_MAX, "a position fits in the last bits of a word");
         // Words sort twice as fast as pairs. Each ends with a position in `later`.
         let mut words: Vec<u64> = (0..later.len()).map(|position| word_of(later[position].0, position)).collect();
+        let mut passed = vec![Some(0); later.len()];
         while !words.is_empty() {
             words.sort_unstable();
             let (mut segment, mut position, mut cursor) = (&self.active, 0, Cursor::default());
@@ -116,10 +123,11 @@ impl Log {
                 }
                 let Some((entry, number)) = segment.index.find_after(&mut cursor, revision) else { return false };
                 if revision.main <= at {
-                    found(key, Found { entry, segment: position, id: segment.id, number });
+                    found(key, Found { entry, segment: position, id: segment.id, number }, passed[search]);
                     return false;
                 }
                 let Some(earlier) = entry.towards(at) else { return false };
+                passed[search] = passed[search].filter(|_| entry.previous == Some(earlier)).map(|count| count + 1);
                 (later[search].0, *word) = (earlier, word_of(earlier, search));
                 true
             });

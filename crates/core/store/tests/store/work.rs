@@ -52,6 +52,44 @@ fn a_list_at_an_old_revision_reads_only_the_returned_keys() {
 }
 
 #[test]
+fn keys_at_a_recent_revision_take_no_read() {
+    let disk = disk();
+    let view = filled(&disk, 200, 3).view();
+    let list = range_request("k", "l", 201);
+    let mut expected =
+        view.range(&list).unwrap().kvs.into_iter().map(|kv| proto::mvccpb::KeyValue::decode(kv).unwrap());
+
+    let (count, reply) = reads(&disk, || view.range(&pb::RangeRequest { keys_only: true, ..list }).unwrap());
+    assert_eq!((count, reply.kvs.len()), (0, 200));
+    for kv in reply.kvs {
+        let expected = proto::mvccpb::KeyValue { value: Default::default(), ..expected.next().unwrap() };
+        assert_eq!(kv, expected.encode_to_vec());
+    }
+}
+
+#[test]
+fn the_records_of_a_part_share_their_reads() {
+    let disk = disk();
+    let view = filled(&disk, 2_000, 1).view();
+    let list = range_request("k", "l", 0);
+
+    let (count, part) = reads(&disk, || view.range_part(&list, b"k", usize::MAX, usize::MAX).unwrap());
+    assert!(count <= 20, "{count} reads for adjacent records");
+    assert_eq!(part.kvs, view.range(&list).unwrap().kvs);
+}
+
+#[test]
+fn the_compaction_that_frees_some_bytes_is_found_without_a_read() {
+    let disk = disk();
+    let view = filled(&disk, 100, 3).view();
+
+    assert_eq!(reads(&disk, || view.compaction_that_frees(1)), (0, Some(102)), "the first put that replaces another");
+    let revision = view.compaction_that_frees(10_000).unwrap();
+    assert!((160..=200).contains(&revision), "a record has a little over 100 bytes: {revision}");
+    assert_eq!(view.compaction_that_frees(view.size_in_use_bytes() * 3 / 4), None, "a third of the records are live");
+}
+
+#[test]
 fn small_records_share_a_read_unless_they_are_far_apart() {
     let disk = disk();
     let mut store = filled(&disk, 2_000, 1);
