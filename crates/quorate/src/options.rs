@@ -31,6 +31,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         enable_v2: config.enable_v2,
         enable_console: config.enable_console,
         has_auto_compaction: config.retention.is_some(),
+        watch_eager_progress: config.watch_eager_progress,
         initial_auth: config.initial_auth,
         initial_root_password: config.auth.initial_root_password.clone(),
         is_generated: config.initial_auth && config.security.clients.issuer.is_some(),

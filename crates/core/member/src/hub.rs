@@ -27,6 +27,7 @@
 
 mod catch_up;
 mod deliver;
+mod eager;
 mod event;
 mod long;
 mod matching;
@@ -46,7 +47,7 @@ use proto::etcdserverpb::WatchCreateRequest;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use store::auth::Caller;
-use store::{Events, Refusal, View};
+use store::{Events, Refusal, Selection, View};
 use watch::{End, Watcher, WatcherId};
 
 pub use event::{Delivered, EventKind};
@@ -128,6 +129,8 @@ pub struct Hub {
     /// Includes every stream that has watchers in `behind` and can take their events. Stalled streams leave it, so that
     /// they cause no work. The order is that of their turns.
     ready: VecDeque<StreamId>,
+    /// The changes that were found for ranges, and that their watchers have yet to read.
+    selections: Vec<((Bytes, End), Selection)>,
     /// Includes every synced watcher whose cursor is beyond the next revision to send. A progress request checks only
     /// these, so its cost does not grow with the watchers of its stream.
     ahead: BTreeSet<WatcherId>,
@@ -135,6 +138,7 @@ pub struct Hub {
     progress_timers: BTreeSet<(Millis, WatcherId)>,
     /// All of them can resume after a compaction of this revision.
     announced_compaction: i64,
+    pacing: Pacing,
     out: Vec<(StreamId, Response)>,
     /// The position and the size of a batched stream's last response in `out`, if more events may be added to it.
     open_batches: BTreeMap<StreamId, (usize, usize)>,
@@ -170,8 +174,12 @@ struct Stream {
     until_last_long: usize,
     watchers: usize,
     watcher_bytes: usize,
-    /// The revision of the last answer to a progress request, which applies to all its watchers.
+    /// The revision of the last notification that applies to all its watchers.
     progress: i64,
+    /// No watcher has received a later event, or starts after a later revision.
+    reached: i64,
+    /// The time of the last [`Hub::eager_progress`].
+    requested_at: Option<Millis>,
     turn: Turn,
     /// See [`Hub::batch`].
     is_batched: bool,
@@ -186,6 +194,17 @@ struct Turn {
     last: Option<WatchId>,
     /// Consecutive turns in which none of its watchers advanced.
     missed: u64,
+}
+
+/// The streams that are notified at a fixed pace, all at the same time.
+#[derive(Debug, Default)]
+struct Pacing {
+    /// Each with the time at which that ends.
+    streams: BTreeMap<StreamId, Millis>,
+    /// The earliest time of the next notifications.
+    due: Millis,
+    /// The revision of the last ones.
+    revision: i64,
 }
 
 impl Stream {
@@ -213,9 +232,11 @@ impl Hub {
             matching: Matching::default(),
             behind: BTreeSet::new(),
             ready: VecDeque::new(),
+            selections: Vec::new(),
             ahead: BTreeSet::new(),
             progress_timers: BTreeSet::new(),
             announced_compaction: 0,
+            pacing: Pacing::default(),
             out: Vec::new(),
             open_batches: BTreeMap::new(),
             sources: Vec::new(),
@@ -244,6 +265,7 @@ impl Hub {
         for id in ids {
             self.remove_watcher(id);
         }
+        self.pacing.streams.remove(&stream);
         self.out.retain(|(to, _)| *to != stream);
         self.open_batches.clear();
         self.sources.retain(|source| source.stream != stream);
@@ -337,6 +359,7 @@ impl Hub {
         }
         state.watchers += 1;
         state.watcher_bytes += bytes;
+        state.reached = state.reached.max(cursor - 1);
         if let Some(due) = progress_due {
             self.progress_timers.insert((due, id));
         }
@@ -455,6 +478,7 @@ impl Hub {
     /// Takes the View of an installed snapshot. All watchers continue from its history.
     pub fn replaced(&mut self, view: View) {
         self.all_fall_behind();
+        self.selections.clear();
         self.set_view(view);
         self.sent_revision = self.view.revision();
     }
@@ -473,9 +497,14 @@ impl Hub {
         streams.into_iter().for_each(|stream| self.enqueue(stream));
     }
 
+    /// Advances the time.
+    pub fn set_time(&mut self, now: Millis) {
+        self.now = now;
+    }
+
     /// Advances the time and sends the progress notifications that are due.
     pub fn tick(&mut self, now: Millis) {
-        self.now = now;
+        self.set_time(now);
         self.announce_compaction();
         while let Some(&(due, id)) = self.progress_timers.first() {
             if due > now {

@@ -1,5 +1,6 @@
 //! The client at the other end of a connection.
 
+use crate::reads::Reads;
 use fair::Flow;
 use locks::Mutex;
 use net::Accepted;
@@ -38,6 +39,8 @@ pub struct Client {
     pub has_certificate: bool,
     /// The flow of its latest call with a user.
     pub last_user: Arc<Mutex<Option<Flow>>>,
+    /// Its linearizable reads.
+    pub reads: Reads,
 }
 
 impl Client {

@@ -20,6 +20,7 @@ mod inspection;
 mod limits;
 mod listen;
 mod metrics;
+mod reads;
 mod rpc;
 mod status;
 mod waiting;

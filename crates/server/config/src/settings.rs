@@ -193,6 +193,8 @@ pub struct Config {
     pub initial_election_tick_advance: bool,
     /// The interval between progress notifications to an idle watch.
     pub watch_progress_notify_interval: Duration,
+    /// Send further notifications to a watch stream that has just requested progress.
+    pub watch_eager_progress: bool,
     /// Time between two checkpoints of a lease, if the gate `LeaseCheckpoint` is on.
     pub lease_checkpoint_interval: Option<Duration>,
     /// The interval at which the leader logs its comparison of hashes, if the gate `CompactHashCheck` is on.

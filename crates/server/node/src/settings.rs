@@ -46,6 +46,8 @@ pub struct Settings {
     pub enable_console: bool,
     /// Whether `--auto-compaction-retention` is in effect.
     pub has_auto_compaction: bool,
+    /// `--watch-eager-progress`
+    pub watch_eager_progress: bool,
     /// `--client-cert-auth`: the common name of a client's certificate is a user name.
     pub client_cert_auth: bool,
     /// `--initial-auth`

@@ -43,7 +43,10 @@ impl Cluster {
             if lane.kind == Kind::Three {
                 member.flags(&STABLE);
             }
-            if !ours {
+            if ours {
+                // Each notification is compared as the answer to one request.
+                member.flags(&["--watch-eager-progress=false"]);
+            } else {
                 member.disable_syncs();
             }
         }

@@ -12,7 +12,7 @@ use crate::{Fault, limits};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use store::keys::KeyRange;
-use store::{History, Revision};
+use store::{History, Revision, Selection};
 
 /// A watcher that could not skip reads this many slices of all changes before it tries again.
 const SCANNED_SLICES: i64 = 16;
@@ -23,11 +23,19 @@ const FAILED_RANGES_MAX: usize = 32;
 /// What delivering an event costs in addition to its bytes.
 const EVENT_BYTES: usize = 256;
 
+/// What a step through the index costs, in the same unit.
+const SEARCH_BYTES: usize = 32;
+
 /// In a revision with more events than this, each watcher's events are found by binary search.
 const SCANNED_EVENTS_MAX: usize = 8;
 
 /// A slice ends after reading this much, whatever it has gathered.
 const READ_BYTES_MAX: usize = 16 << 20;
+
+/// The keys of a range change too often to skip the others, at least up to this revision.
+struct Dense {
+    upto: i64,
+}
 
 /// What one pass over history has found.
 struct Slice {
@@ -53,7 +61,12 @@ impl Hub {
     /// If history cannot be read.
     pub fn catch_up(&mut self) -> Result<(), Fault> {
         self.catch_up_synced()?;
-        self.catch_up_behind()
+        self.catch_up_behind()?;
+
+        if self.behind.is_empty() {
+            self.selections.clear();
+        }
+        Ok(())
     }
 
     /// Sends the View's unsent revisions to the synced watchers.
@@ -123,12 +136,13 @@ impl Hub {
                 served = batch.iter().take_while(|id| **id != group[0]).count();
                 break;
             }
-            match self.history_of(group) {
-                Some(history) => bytes += self.read_slice(group, history)?,
-                None => {
+            match self.own_history(group, &mut bytes) {
+                Ok(history) => bytes += self.read_slice(group, history)?,
+                Err(Dense { upto }) => {
+                    let revisions = SCANNED_SLICES * self.settings.catch_up_revisions;
                     for id in group {
                         let watcher = self.watchers.get_mut(id).expect("the watcher exists");
-                        watcher.scans_until = watcher.cursor + SCANNED_SLICES * self.settings.catch_up_revisions;
+                        watcher.scans_until = (watcher.cursor + revisions).max(upto);
                     }
                     scanning.extend(group);
                     failed += 1;
@@ -145,11 +159,41 @@ impl Hub {
         ids.iter().map(|id| self.watchers[id].cursor).min()
     }
 
-    /// The next changes for the watchers of one range, if they can be found without reading others.
-    fn history_of(&self, group: &[WatcherId]) -> Option<History> {
+    /// The next changes for the watchers of one range, if they can be found without reading others. Adds the work of a
+    /// search to `cost_bytes`.
+    fn own_history(&mut self, group: &[WatcherId], cost_bytes: &mut usize) -> Result<History, Dense> {
         let watcher = &self.watchers[&group[0]];
-        let keys = KeyRange::from_wire(&watcher.key, watcher.end.range_end());
-        self.view.history_of(keys, self.first_cursor(group)?, self.settings.catch_up_revisions as usize)
+        let range = (watcher.key.clone(), watcher.end.clone());
+        let from = self.first_cursor(group).expect("a group has a watcher");
+        let count = self.settings.catch_up_revisions as usize;
+
+        let selection = match self.selections.iter().position(|(of, kept)| kept.covers(from) && *of == range) {
+            Some(at) => self.selections.swap_remove(at).1,
+            None => {
+                let keys = KeyRange::from_wire(&range.0, range.1.range_end());
+                let found = self.view.select_changes(keys, from, count, limits::WATCH_SEARCHED_KEYS_MAX);
+                *cost_bytes += found.as_ref().map_or(0, Selection::steps) * SEARCH_BYTES;
+                found.ok_or(Dense { upto: from })?
+            }
+        };
+        if !selection.is_worth_reading() {
+            return Err(Dense { upto: selection.upto() });
+        }
+
+        let history = self.view.selected_history(&selection, from, count);
+        if history.upto() < selection.upto() {
+            self.keep_selection(range, selection);
+        }
+        Ok(history)
+    }
+
+    /// Those of streams that have stalled or closed are dropped when the space is needed.
+    fn keep_selection(&mut self, range: (Bytes, End), selection: Selection) {
+        let kept: usize = self.selections.iter().map(|(_, kept)| kept.size()).sum();
+        if kept + selection.size() > limits::WATCH_SELECTED_CHANGES_MAX {
+            self.selections.clear();
+        }
+        self.selections.push((range, selection));
     }
 
     /// Delivers one slice of `history` to these watchers. Returns its cost in bytes.

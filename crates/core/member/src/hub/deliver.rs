@@ -106,6 +106,8 @@ impl Hub {
             Selected::Long(span) => span.first.main,
         } + 1;
         let (stream, watch_id) = id;
+        let state = self.streams.get_mut(&stream).expect("the stream of a watcher is open");
+        state.reached = state.reached.max(last);
         let limit = if watcher.fragment { self.settings.fragment_bytes } else { usize::MAX };
         let base = Response { watch_id, revision: header_revision, ..Response::default() };
         match selected {

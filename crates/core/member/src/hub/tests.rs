@@ -4,6 +4,7 @@ mod bystanders;
 mod catching_up;
 mod creating;
 mod delivery;
+mod eager;
 mod long;
 mod permissions;
 mod progress;

@@ -8,6 +8,7 @@ use super::audited;
 use super::need::{ErrorStyle, Need, Rule};
 use super::streams::{Messages, Requests, Responses};
 use crate::client::Client;
+use crate::reads::Reads;
 use bytes::Bytes;
 use fair::{Flow, Grant};
 use grpc::{Agent, Answer, Code, Metadata, Status};
@@ -240,6 +241,11 @@ impl<'a> Permit<'a> {
         self.handle().shares().read_records(self.flow(), length, reservation, work)
     }
 
+    /// The linearizable reads of the connection.
+    pub(super) fn reads(&self) -> &'a Reads {
+        &self.gate.client.reads
+    }
+
     /// Whether the client calls through the JSON gateway.
     pub(super) fn uses_gateway(&self) -> bool {
         self.gate.client.uses_gateway
@@ -338,6 +344,11 @@ impl<'a, M: Message + Default> Guarded<'a, M> {
     /// See [`Gate::with_retries`].
     pub(super) fn retries(&self) -> bool {
         self.gate.retries
+    }
+
+    /// The linearizable reads of the connection.
+    pub(super) fn reads(&self) -> &'a Reads {
+        &self.gate.client.reads
     }
 
     /// The member and the credentials of the stream.

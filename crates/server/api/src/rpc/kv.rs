@@ -56,6 +56,7 @@ async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<
     let handle = permit.handle();
     if !request.serializable {
         Box::pin(handle.linearizable_unless_diverted(permit.retries())).await.map_err(|error| status_of(&error))?;
+        permit.reads().announce();
     }
     let view = permit
         .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })

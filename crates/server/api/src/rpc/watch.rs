@@ -13,6 +13,7 @@ use super::traced;
 use super::watch_login::{Login, until_caught_up};
 use super::watch_long;
 use super::watch_wire::encode;
+use crate::reads::{Reads, Subscription};
 use futures_util::FutureExt;
 use grpc::{Agent, Status};
 use member::hub::Response;
@@ -37,7 +38,15 @@ enum Step<'a> {
     Writable,
     SentAway(Status),
     CaughtUp,
+    Read,
     Response(Option<Response>),
+}
+
+/// What a stream needs to become [eager](member::hub::Hub::eager_progress).
+struct Eager<'a> {
+    /// The reads of its connection. `None` if it is never eager.
+    reads: Option<&'a Reads>,
+    subscription: Subscription,
 }
 
 pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Responses<'_>) -> Result<(), Status> {
@@ -56,6 +65,9 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     let mut login: Option<Login> = None;
     let (may_move, mut sent_away) = (inbound.retries(), pin!(until_sent_away(handle, path::WATCH)));
     let mut caught_up = pin!(async { Box::pin(until_caught_up(handle)).await });
+    // Our own client asks whenever it needs to. The gRPC proxy uses it, and counts the answers.
+    let may_be_eager = handle.settings().watch_eager_progress && inbound.agent() != Agent::Quorate;
+    let mut eager = Eager { reads: may_be_eager.then(|| inbound.reads()), subscription: Subscription::default() };
     loop {
         // Its client has found no other endpoint, so such a stream is not sent away either.
         let unconfirmed = login.as_ref().filter(|login| !login.is_confirmed);
@@ -66,11 +78,12 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
             response = watching.next(), if is_writable => Step::Response(response),
             status = &mut sent_away, if may_move && unconfirmed.is_none() => Step::SentAway(status),
             () = &mut caught_up, if unconfirmed.is_some() => Step::CaughtUp,
+            () = eager.subscription.next(), if eager.subscription.is_active() => Step::Read,
         };
         match step {
             Step::Request(None) => is_inbound_open = false,
             Step::Request(Some(request)) => {
-                submit(&watching, access, request, &mut login).await?;
+                submit(&watching, access, request, &mut login, &mut eager).await?;
                 requests = (requests + 1) % QUEUED_REQUESTS_MAX;
                 if requests == 0 {
                     watching.flush().await;
@@ -92,6 +105,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
                 Some(login) if login.is_current(&handle.view()) => login.is_confirmed = true,
                 _ => return Err(refused(Refusal::InvalidAuthToken)),
             },
+            Step::Read => watching.notify_if_eager(),
             Step::Writable => is_writable = true,
             Step::Response(Some(first)) => {
                 is_writable = false;
@@ -144,6 +158,7 @@ async fn submit(
     access: Access<'_>,
     request: Unchecked<'_, WatchRequest>,
     login: &mut Option<Login>,
+    eager: &mut Eager<'_>,
 ) -> Result<(), Status> {
     let substitute = login.as_ref().and_then(|login| login.substitute(access.handle));
     let (caller, request) = match request.check_as(substitute.unwrap_or(access.credentials)).await {
@@ -166,7 +181,13 @@ async fn submit(
             watching.create(caller, create);
         }
         Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
-        Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
+        Some(RequestUnion::ProgressRequest(_)) => match eager.reads {
+            Some(reads) => {
+                eager.subscription = reads.subscribe();
+                watching.eager_progress();
+            }
+            None => watching.progress(),
+        },
         // etcd ignores unknown requests.
         None => {}
     }

@@ -123,6 +123,7 @@ impl Config {
             pre_vote: values.boolean("pre-vote"),
             initial_election_tick_advance: values.boolean("initial-election-tick-advance"),
             watch_progress_notify_interval: progress_interval(values)?,
+            watch_eager_progress: values.boolean("watch-eager-progress"),
             lease_checkpoint_interval: gates.lease_checkpoint.then_some(LEASE_CHECKPOINT_INTERVAL),
             force_new_cluster: values.boolean("force-new-cluster"),
             unsafe_no_fsync: values.boolean("unsafe-no-fsync"),

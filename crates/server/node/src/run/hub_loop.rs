@@ -84,6 +84,8 @@ impl HubWorker {
             }
             HubInput::Cancel(stream, watch_id) => hub.cancel(stream, watch_id),
             HubInput::Progress(stream) => hub.progress(stream),
+            HubInput::EagerProgress(stream) => hub.eager_progress(stream),
+            HubInput::HasRead(stream) => hub.notify_if_eager(stream),
             HubInput::Credit(stream, responses, bytes) => {
                 if let Some(views) = self.holding.get(&stream) {
                     views.touch();
@@ -154,8 +156,10 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
         let received = if worker.hub.has_work() {
             inputs.try_recv().map_err(|error| error == TryRecvError::Disconnected)
         } else {
+            let paced = worker.hub.paced_progress_due().map(|due| started + Duration::from_millis(due));
+            let wake_at = paced.map_or(next_tick, |paced| paced.min(next_tick));
             inputs
-                .recv_timeout(next_tick.saturating_duration_since(Instant::now()))
+                .recv_timeout(wake_at.saturating_duration_since(Instant::now()))
                 .map_err(|error| error == RecvTimeoutError::Disconnected)
         };
         let mut input = match received {
@@ -163,6 +167,8 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
             Err(true) => return,
             Err(false) => None,
         };
+        worker.hub.set_time(started.elapsed().as_millis() as u64);
+
         let (mut taken, mut has_updates) = (0, false);
         while let Some(one) = input.take() {
             has_updates |= matches!(one, HubInput::Publish(..));
@@ -177,6 +183,8 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
         if let Err(fault) = worker.hub.catch_up() {
             return fatal.stop(fault);
         }
+        worker.hub.pace_progress();
+
         let now = Instant::now();
         if now >= next_tick {
             next_tick = now + TICK_INTERVAL;
@@ -247,6 +255,16 @@ impl WatchStream {
     /// Requests a progress notification.
     pub fn progress(&self) {
         self.hub.send(HubInput::Progress(self.id));
+    }
+
+    /// See [`Hub::eager_progress`].
+    pub fn eager_progress(&self) {
+        self.hub.send(HubInput::EagerProgress(self.id));
+    }
+
+    /// See [`Hub::notify_if_eager`].
+    pub fn notify_if_eager(&self) {
+        self.hub.send(HubInput::HasRead(self.id));
     }
 
     /// Waits until Hub has processed all earlier requests.

@@ -51,6 +51,9 @@ pub enum HubInput {
     Create(StreamId, Box<WatchCreateRequest>, Result<Caller, Refusal>),
     Cancel(StreamId, i64),
     Progress(StreamId),
+    EagerProgress(StreamId),
+    /// The client of an eager stream has read the current revision.
+    HasRead(StreamId),
     Credit(StreamId, usize, usize),
     Close(StreamId),
     /// Dropped when Hub has processed all earlier inputs.

@@ -58,6 +58,7 @@ mod v2;
 mod wal_dir;
 mod warnings;
 mod watching;
+mod watching_eagerly;
 mod watching_stalled;
 #[cfg(feature = "all")]
 mod with_etcd;

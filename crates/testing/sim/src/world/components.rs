@@ -56,6 +56,7 @@ impl World {
                 return self.failed(slot, &fault.to_string());
             }
         }
+        member.hub.pace_progress();
         member.leases.poll(monotonic);
         let (buffer_sizes, bounds) = (member.buffer_sizes(), member.bounds());
         let limit_hits = member.take_limit_hits();

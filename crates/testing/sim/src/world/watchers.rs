@@ -61,8 +61,10 @@ impl World {
             return;
         }
         let Some(member) = self.slots[slot].alive.as_mut() else { return };
+        // As after a linearizable read on its connection.
+        member.hub.notify_if_eager(stream);
         if self.quiescing || self.rngs.load.u8(..4) > 0 {
-            member.hub.progress(stream);
+            member.hub.eager_progress(stream);
         } else {
             let watch = self.rngs.load.usize(..self.watchers[number].watches.len());
             if let Some(id) = self.watchers[number].cancel(watch) {

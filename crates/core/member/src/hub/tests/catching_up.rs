@@ -309,6 +309,49 @@ fn watches_of_ranges_with_many_changes_share_their_passes() {
 }
 
 #[test]
+fn a_watch_of_many_small_keys_reads_none_of_the_large_values_of_others() {
+    for (keys, times) in [(1, 3_000), (900, 1), (900, 5), (1_200, 1), (1_200, 5), (5_000, 1)] {
+        let mut fixture = Fixture::new();
+        let mut expected = Vec::new();
+        for chunk in 0..keys * times / 50 {
+            let names: Vec<String> = (0..50).map(|at| format!("k{:04}", (chunk * 50 + at) % keys)).collect();
+            expected.extend((0..).zip(&names).map(|(at, name)| format!("{name}@{}", 2 + chunk * 51 + at)));
+            fixture.publish(names.iter().map(|name| put(name, "small")).collect());
+            fixture.put("other", &"x".repeat(50_000));
+        }
+
+        fixture.watch(watch("k", "l", 1));
+        let before = fixture.disk.stats().read_bytes;
+        fixture.catch_up();
+
+        let read_bytes = fixture.disk.stats().read_bytes - before;
+        assert!(read_bytes < 100 * expected.len() as u64, "{read_bytes} bytes for {keys} keys");
+        assert_eq!(fixture.events()[&0], expected);
+        assert!(fixture.hub.selections.is_empty());
+    }
+}
+
+#[test]
+fn changes_that_were_found_for_later_responses_outlast_writes_and_compactions() {
+    let mut fixture = Fixture::new();
+    for chunk in 0..30 {
+        fixture.publish((0..100).map(|at| put(&format!("k{:04}", chunk * 100 + at), "small")).collect());
+        fixture.put("other", &"x".repeat(100_000));
+    }
+    fixture.watch(watch("k", "l", 1));
+    fixture.hub.catch_up().unwrap();
+    assert_eq!(fixture.hub.selections.len(), 1);
+
+    fixture.compact(1_000);
+    fixture.put("k0000", "meanwhile");
+    fixture.catch_up();
+
+    let mut expected: Vec<String> = (0..3_000).map(|key| format!("k{key:04}@{}", 2 + key + key / 100)).collect();
+    expected.push("k0000@3032".to_owned());
+    assert_eq!(fixture.events()[&0], expected);
+}
+
+#[test]
 fn a_watch_whose_key_changes_in_bursts_gets_every_change_once() {
     let mut fixture = Fixture::new();
     let is_watched = |revision: i64| revision % 20_000 < 1_500 || revision % 97 == 0;
