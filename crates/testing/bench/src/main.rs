@@ -13,9 +13,11 @@
 //! `bench load` sends one kind of load to a running server. `bench compare` starts clusters of two programs alternately
 //! and compares them. `bench paired` compares two builds side by side, and `bench archive` measures continuous backup.
 //! `bench kubernetes` models the load of a Kubernetes cluster, and `bench clients` compares with etcd's own clients.
+//! `bench apiserver` measures the clients of the real kube-apiserver.
 //! Every reply is decoded and checked. The load generator must never be the bottleneck, so it uses the crate `http2`
 //! directly, on one thread.
 
+mod apiserver;
 mod archive;
 mod auth;
 mod backup;
@@ -77,6 +79,7 @@ fn main() -> ExitCode {
         Some(("paired", matches)) => run_paired(matches),
         Some(("archive", matches)) => run_archive(matches),
         Some(("kubernetes", matches)) => run_kubernetes(matches),
+        Some(("apiserver", matches)) => run_apiserver(matches),
         _ => unreachable!("clap requires a subcommand"),
     };
     started::end_all();
@@ -157,7 +160,7 @@ fn command() -> Command {
         .subcommand(
             Command::new("compare")
                 .about("Starts clusters of Quorate and of etcd alternately and compares them")
-                .after_help("`cargo x bench` supplies the programs. Its other suites are `clients` and `kubernetes`.")
+                .after_help("`cargo x bench` supplies the programs. Its other suites are `apiserver`, `clients` and `kubernetes`.")
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("real", "PATH", "The original etcd program")))
                 .arg(file("real-v2", "An etcd program with API version 2, for the load v2"))
@@ -210,6 +213,16 @@ fn command() -> Command {
                 .arg(objects("connections", "Connections of --go-load to each member [default: 1]"))
                 .arg(write.conflicts_with_all(["only", "percent", "delay-ms", "clients", "connections"]))
                 .arg(dir.clone()),
+        )
+        .subcommand(
+            Command::new("apiserver")
+                .about("Measures what a client of the real kube-apiserver sees, with each program as its store")
+                .arg(path(option("ours", "PATH", "Quorate's etcd program")))
+                .arg(path(option("api-server", "PATH", "The program kube-apiserver")))
+                .args([file("real", "The original etcd program"), ours_only.clone(), with.clone(), dir.clone()])
+                .arg(count("rounds", "3", "How many times each program is measured"))
+                .arg(count("objects", "100000", "ConfigMaps with which the API server starts"))
+                .arg(seconds.clone().default_value("10")),
         )
         .subcommand(
             Command::new("kubernetes")
@@ -386,17 +399,35 @@ fn run_clients(matches: &ArgMatches) -> Result<bool> {
     })
 }
 
+/// Quorate, and etcd unless that is omitted.
+fn programs(matches: &ArgMatches) -> Vec<(Side, PathBuf)> {
+    let real = matches.get_one::<PathBuf>("real").filter(|_| !matches.get_flag("ours-only"));
+    Side::BOTH.into_iter().zip([get(matches, "ours")].into_iter().chain(real.cloned())).collect()
+}
+
+fn run_apiserver(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    apiserver::run(&apiserver::Settings {
+        programs: programs(matches),
+        api_server: get(matches, "api-server"),
+        rounds: number(matches, "rounds"),
+        measured: Duration::from_secs(number(matches, "seconds") as u64),
+        objects: number(matches, "objects"),
+        extra: many(matches, "with"),
+        directory: directory(matches)?,
+    })
+}
+
 fn run_kubernetes(matches: &ArgMatches) -> Result<bool> {
     started::guard()?;
     let given = |name| matches.get_one::<u32>(name).map(|number| *number as usize);
     let seconds = |name| Duration::from_secs(number(matches, name) as u64);
-    let real = matches.get_one::<PathBuf>("real").filter(|_| !matches.get_flag("ours-only"));
     let is_search = given("nodes").is_none() || matches.get_flag("search");
     let limit = number(matches, "nodes-max");
     // Five doublings reach the limit.
     let size = kubernetes::Size::new(given("nodes").unwrap_or(limit.div_ceil(32)), number(matches, "pod-bytes"));
     kubernetes::run(&kubernetes::Settings {
-        programs: Side::BOTH.into_iter().zip([get(matches, "ours")].into_iter().chain(real.cloned())).collect(),
+        programs: programs(matches),
         size: kubernetes::Size { pods: given("pods").unwrap_or(size.pods), ..size },
         search_up_to: is_search.then_some(limit),
         timing: kubernetes::Timing { warm_up: seconds("warm-up"), measured: seconds("seconds"), ends_early: is_search },

@@ -1,7 +1,7 @@
 //! Builds the programs that a suite of `bench` needs, unless the arguments name them, and runs the suite.
 
 use crate::build::Profile;
-use crate::{dist, go, real_etcd, shell};
+use crate::{dist, go, real_etcd, shell, tools};
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Command;
@@ -9,7 +9,9 @@ use std::process::Command;
 /// Benchmarks Quorate and the real etcd under the same load.
 pub fn run(arguments: &[String]) -> Result<()> {
     let (suite, rest) = match arguments.split_first() {
-        Some((first, rest)) if first == "kubernetes" || first == "clients" => (first.as_str(), rest),
+        Some((first, rest)) if ["apiserver", "clients", "kubernetes"].contains(&first.as_str()) => {
+            (first.as_str(), rest)
+        }
         _ => ("compare", arguments),
     };
     let lacks = |flag: &str| !rest.iter().any(|word| word.split('=').next() == Some(flag));
@@ -32,6 +34,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
     } else if suite == "clients" {
         command.arg("--go-load").arg(go::build("clients/go", "./load", "load")?);
         command.arg("--benchmark").arg(go::build("etcd-benchmark", "tool", "benchmark")?);
+    } else if suite == "apiserver" && lacks("--api-server") {
+        command.arg("--api-server").arg(tools::api_server()?);
     }
     shell::run(command)
 }

@@ -41,6 +41,11 @@ pub fn kubernetes() -> Result<()> {
     conda_forge("kubernetes", &KUBERNETES)
 }
 
+/// Installs Kubernetes, and returns kube-apiserver.
+pub fn api_server() -> Result<PathBuf> {
+    kubernetes().map(|()| cache("kubernetes").join("bin/kube-apiserver"))
+}
+
 /// Installs Helm, and returns the program.
 pub fn helm() -> Result<PathBuf> {
     conda_forge("helm", &[HELM]).map(|()| cache("helm").join("bin/helm"))
