@@ -325,6 +325,21 @@ pub struct Observation {
     /// Absent for etcd, and for older versions of Quorate.
     #[prost(message, optional, tag = "51")]
     pub kept: ::core::option::Option<KeptCopies>,
+    /// Absent if there was none since its start.
+    #[prost(message, optional, tag = "52")]
+    pub quota_compaction: ::core::option::Option<QuotaCompaction>,
+}
+/// The latest compaction that a member has proposed because the history of Kubernetes had filled the quota.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct QuotaCompaction {
+    /// In seconds since 1970.
+    #[prost(double, tag = "1")]
+    pub time: f64,
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+    /// The number of such compactions since the member's start.
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
 }
 /// The copies that a member keeps of data which it has replaced.
 #[derive(Clone, PartialEq, ::prost::Message)]

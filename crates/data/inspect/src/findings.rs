@@ -45,6 +45,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         divergence::keys,
         space::alarms,
         space::quota,
+        space::quota_compactions,
         space::index_memory,
         space::compaction,
         repairs::possible_losses,

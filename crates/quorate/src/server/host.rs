@@ -130,6 +130,7 @@ fn spawn_upkeep(config: &Config, running: &Running, disk: &OsDisk) {
     spawn(tasks::complete_replacements(handle.clone()));
     if config.auto_disarm_nospace {
         spawn(tasks::auto_disarm_nospace(handle.clone(), running.committed_at_start));
+        spawn(api::free_kubernetes_history(handle.clone()));
     }
     if config.auto_promote_learners {
         spawn(tasks::promote_learners(handle.clone()));

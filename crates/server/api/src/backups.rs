@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// An archiver repeats its report every 10 seconds. Reports do not name their sender, so a good one must not erase the
 /// failure of another archiver. Failures expire instead.
-const REPORT_LIFETIME: Duration = Duration::from_secs(30);
+pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(30);
 const FAILURE_CHARACTERS_MAX: usize = 1000;
 
 #[derive(Default)]

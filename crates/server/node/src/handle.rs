@@ -19,6 +19,7 @@ mod v2_expiry;
 mod version;
 
 pub use error::{Error, Unavailable};
+pub use maintenance::FREE_SHARE;
 pub use members::NewRole;
 pub use proposals::{Origin, Response};
 pub use retry_buffer::RetryBuffer;

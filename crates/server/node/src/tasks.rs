@@ -32,4 +32,4 @@ pub use old_etcd::warn_of_old_etcd;
 pub use possible_loss::check_possible_loss;
 pub use replacements::complete_replacements;
 pub use revocations::replicate_revocations;
-pub use upkeep::{auto_disarm_nospace, promote_learners};
+pub use upkeep::{auto_disarm_nospace, disarm_absent_members, promote_learners};

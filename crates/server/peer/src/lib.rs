@@ -269,6 +269,11 @@ impl Peers {
         self.transport.remotes.load().members.get(&id)?.active_since()
     }
 
+    /// Whether a member has connected since this one started, and last did so as etcd.
+    pub fn has_etcd(&self) -> bool {
+        self.transport.remotes.load().members.values().any(|remote| remote.runs_etcd())
+    }
+
     /// A member that last connected as a version of Quorate that cannot apply entries about users and roles.
     pub fn member_without_auth(&self) -> Option<MemberId> {
         self.transport.remotes.load().members.values().find(|remote| remote.lacks_auth()).map(|remote| remote.id)

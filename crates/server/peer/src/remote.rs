@@ -89,6 +89,7 @@ pub(super) struct Remote {
     /// Counts the responses to forwarded lease requests.
     pub lease_responses: AtomicU64,
     lacks_auth: AtomicBool,
+    runs_etcd: AtomicBool,
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
     /// The versions of members that the peer knew when this member last connected to it.
@@ -150,6 +151,7 @@ impl Remote {
             process: AtomicU64::new(0),
             lease_responses: AtomicU64::new(0),
             lacks_auth: AtomicBool::new(false),
+            runs_etcd: AtomicBool::new(false),
             version: Mutex::default(),
             reported_versions: Mutex::default(),
             round_trips: Mutex::default(),
@@ -163,6 +165,15 @@ impl Remote {
     /// All URLs of the peer.
     pub fn urls(&self) -> Vec<String> {
         self.urls.lock().all.clone()
+    }
+
+    /// Whether the peer last connected as etcd.
+    pub fn runs_etcd(&self) -> bool {
+        self.runs_etcd.load(Ordering::Relaxed)
+    }
+
+    pub fn set_runs_etcd(&self, runs_etcd: bool) {
+        self.runs_etcd.store(runs_etcd, Ordering::Relaxed);
     }
 
     /// Whether the peer last connected as a version of Quorate without authentication.

@@ -22,6 +22,8 @@ const REVISIONS_MIN: u64 = 10_000;
 const REVISIONS_PER_KEY_MIN: u64 = 10;
 /// A cluster that was compacted before needs a compaction in this period.
 const COMPACTION_SECONDS_MAX: f64 = 86_400.0;
+/// How long a compaction at the quota is reported.
+const REPORTED_SECONDS: f64 = 86_400.0;
 
 const DU: &str = "etcdctl du --depth 2";
 /// The advice for an alarm CORRUPT that names no minority. A peer that showed an older history may have stopped since.
@@ -101,6 +103,29 @@ pub(super) fn quota(cluster: &Cluster<'_>) -> Vec<Finding> {
         ("Writes are refused at the quota. Compact the history, or find the largest prefixes", DU)
     };
     vec![finding("quota", severity, summary, evidence, next)]
+}
+
+pub(super) fn quota_compactions(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let compactions = cluster.observed().filter_map(|(member, it)| {
+        let latest = it.quota_compaction?;
+        let seconds_ago = it.counters.as_ref()?.time - latest.time;
+        (seconds_ago < REPORTED_SECONDS).then_some((member, latest, seconds_ago))
+    });
+    let Some((member, latest, seconds_ago)) = compactions.max_by_key(|(_, latest, _)| latest.revision) else {
+        return Vec::new();
+    };
+
+    let summary = "the history of Kubernetes has filled the quota, and a part of it was compacted early".to_owned();
+    let evidence = format!(
+        "{} has made {} since its start, the last one {} ago at revision {}",
+        member.name,
+        count(latest.count, "such compaction"),
+        duration(seconds_ago),
+        latest.revision
+    );
+    let advice = "Writes pause for some seconds each time. Raise --quota-backend-bytes, or find the objects with the \
+                  most history";
+    vec![finding("quota-compaction", Warning, summary, evidence, (advice, "etcdctl du --depth 4"))]
 }
 
 pub(super) fn index_memory(cluster: &Cluster<'_>) -> Vec<Finding> {

@@ -6,6 +6,8 @@ mod activity;
 mod observation;
 pub(crate) mod samples;
 
+pub(crate) use observation::LatestCompaction;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;

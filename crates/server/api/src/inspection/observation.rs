@@ -4,7 +4,7 @@ use crate::{backups, identities, metrics, status};
 use locks::Mutex;
 use member::ids::MemberId;
 use node::Handle;
-use proto::quoratepb::{Counters, Observation, Setup};
+use proto::quoratepb::{Counters, Observation, QuotaCompaction, Setup};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};
 
@@ -29,6 +29,10 @@ pub(super) async fn observe(handle: Handle) -> Observation {
     Observation { tls_errors, rejections, comparisons, other_histories, is_unconfirmed, awaited, waiting, kept, ..read }
 }
 
+/// The latest compaction with which this member has freed its quota.
+#[derive(Default)]
+pub(crate) struct LatestCompaction(pub Mutex<Option<QuotaCompaction>>);
+
 /// A map with the keys of its protobuf message.
 fn by_number<T>(by_member: BTreeMap<MemberId, T>) -> BTreeMap<u64, T> {
     by_member.into_iter().map(|(id, value)| (id.0, value)).collect()
@@ -52,6 +56,7 @@ fn read(handle: &Handle) -> Observation {
         archiver: Some(backups::archiver(handle)),
         identities: Some(identities::observe(handle)),
         successors,
+        quota_compaction: *handle.extension::<LatestCompaction>().0.lock(),
         ..now
     }
 }

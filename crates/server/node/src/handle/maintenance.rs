@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 /// An alarm is disarmed only if `1 / FREE_SHARE` of the quota is free. Without this margin, the alarm would flap in a
 /// cluster that stays near its quota.
-const FREE_SHARE: u64 = 20;
+pub const FREE_SHARE: u64 = 20;
 
 impl Handle {
     /// Reclaims as much disk space as possible. The member keeps serving requests. The work continues if the future is

@@ -55,6 +55,17 @@ pub async fn auto_disarm_nospace(handle: Handle, committed: Index) {
     }
 }
 
+/// Disarms the NOSPACE alarms of the peers that are not connected. One that is still full raises its alarm again.
+pub async fn disarm_absent_members(handle: &Handle) {
+    let peers = handle.peers().members();
+    let is_absent = |member: &MemberId| peers.contains(member) && handle.peers().active_since(*member).is_none();
+
+    let absent: Vec<MemberId> = nospace_members(&handle.view()).filter(is_absent).collect();
+    for member in absent {
+        disarm(handle, member).await;
+    }
+}
+
 /// The members with a NOSPACE alarm.
 fn nospace_members(view: &View) -> impl Iterator<Item = MemberId> + '_ {
     view.alarms().iter().filter(|alarm| alarm.kind == AlarmKind::NO_SPACE).map(|alarm| alarm.member)

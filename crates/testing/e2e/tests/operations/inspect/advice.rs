@@ -32,6 +32,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("a_member_that_lags", &["top"]),
     ("changing_leaders", &["endpoint status"]),
     ("filling", &["du", "compaction", "alarm disarm", "defrag"]),
+    ("the_history_of_kubernetes_is_compacted", &["du"]),
     ("never_compacting", &["compaction"]),
     ("three_secured_members_have_no_finding", &["doctor --production"]),
     ("mixed_versions_are_found", &["migration status", "migration status", "doctor"]),

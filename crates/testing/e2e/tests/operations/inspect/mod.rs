@@ -16,6 +16,7 @@ mod messages;
 mod operator;
 mod peer_tls;
 mod production;
+mod quota;
 pub mod relays;
 mod replacement;
 pub mod support;
