@@ -191,8 +191,6 @@ pub struct World {
     faults_ended: Option<Micros>,
     /// The load has ended too.
     quiescing: bool,
-    /// A progress request makes its stream eager.
-    has_eager_streams: bool,
     /// Any number of disks may be corrupted, and a member that exits on one stays down.
     unlimited_faults: bool,
     /// The members repair and replace themselves, and the operator does not change the membership.
@@ -292,7 +290,6 @@ impl World {
             load_ends: settings.duration,
             faults_ended: None,
             quiescing: false,
-            has_eager_streams: false,
             unlimited_faults: settings.unlimited_faults,
             repairs: false,
             has_formed: false,

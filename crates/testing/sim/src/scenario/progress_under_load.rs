@@ -8,7 +8,6 @@ use super::{Fault, Outcome, SECOND, Variant, busy};
 /// Many writes and slow watches, while each member's store is slowed in turn.
 pub fn run(variant: Variant) -> Outcome {
     let (mut world, _) = busy(variant, 3);
-    world.make_streams_eager();
     world.set_watch_delay(3 * SECOND);
     for round in 0..10 {
         world.inject(Fault::SlowStore(round % 3, 2 * SECOND));

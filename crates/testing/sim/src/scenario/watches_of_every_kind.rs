@@ -11,7 +11,6 @@ pub fn run(variant: Variant) -> Outcome {
     let (mut world, _) = busy(variant, 3);
     let mix =
         Mix { puts: 50, deletes: 25, txns: 20, reads: 2, compactions: 4, grants: 0, keep_alives: 0, ..Mix::default() };
-    world.make_streams_eager();
     world.set_load(mix, SECOND / 50, None);
     for round in 0..4 {
         world.add_watchers(10);

@@ -50,11 +50,6 @@ impl World {
         (self.mix, self.think_time, self.clients_at) = (mix, think_time, at);
     }
 
-    /// Lets the watch streams get further notifications after their progress requests.
-    pub fn make_streams_eager(&mut self) {
-        self.has_eager_streams = true;
-    }
-
     /// Sets the request timeout of clients.
     pub fn set_client_timeout(&mut self, client_timeout: Micros) {
         self.client_timeout = client_timeout;

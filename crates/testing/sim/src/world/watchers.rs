@@ -64,7 +64,7 @@ impl World {
         // As after a linearizable read on its connection.
         member.hub.notify_if_eager(stream);
         if self.quiescing || self.rngs.load.u8(..4) > 0 {
-            if self.has_eager_streams { member.hub.eager_progress(stream) } else { member.hub.progress(stream) }
+            member.hub.eager_progress(stream);
         } else {
             let watch = self.rngs.load.usize(..self.watchers[number].watches.len());
             if let Some(id) = self.watchers[number].cancel(watch) {

@@ -150,7 +150,10 @@ impl Leader<'_> {
         // The peak of a link outlasts its fault, so some link must be delayed now. The delay of a member that is down
         // grows without limit, and would satisfy that forever without the upper bound.
         let delayed = noticeable..PEAK_TIMEOUTS * election;
+        // A transfer to a target that lacks entries and receives none would only use up the evidence for the others.
+        let can_catch_up = target.acknowledgements.stalled < slow || self.has_enough_entries(target);
         if self.has_worse_links(target)
+            && can_catch_up
             && self.voters().any(|(_, peer)| delayed.contains(&peer.link_delay))
             && target.silence < slow
             && self.can_win_alone(target, |peer| peer.silence < delayed.end)
