@@ -185,15 +185,16 @@ pub(crate) fn part(
 ) -> Result<RangePart, ReadError> {
     let at = read_revision(context, request)?;
     let mut part = RangePart::default();
-    let (mut keys, mut bytes, mut unread) = (0, 0, Vec::new());
-    let mut scan = context.keys.scan(KeyRange::from_wire(from, &request.range_end)).live_at(at);
-    while let Some((key, head)) = scan.next() {
-        if keys >= keys_max || bytes >= bytes_max {
+    let mut unread = Vec::new();
+    let mut bytes = 0;
+
+    let scan = context.keys.scan(KeyRange::from_wire(from, &request.range_end)).live_at(at);
+    each_version(context, scan, at, keys_max.saturating_add(1), |key, version| {
+        if part.kvs.len() + unread.len() >= keys_max || bytes >= bytes_max {
             part.rest = Some(Bytes::copy_from_slice(key));
-            break;
+            return Ok(ControlFlow::Break(()));
         }
-        let Some(version) = context.version_at(&head, at) else { continue };
-        keys += 1;
+
         if request.keys_only {
             let kv = bare(context, key, version)?.encode();
             bytes += kv.len();
@@ -202,7 +203,9 @@ pub(crate) fn part(
             bytes += version.size_bytes();
             unread.push(version);
         }
-    }
+        Ok(ControlFlow::Continue(()))
+    })?;
+
     if !unread.is_empty() {
         part.kvs = read_together(context, &unread)?;
     }
