@@ -1,7 +1,7 @@
 //! Detects diverged members by comparing their hash chains.
 //!
-//! Every member fetches the chains of its peers ([`store::chain::Report`]) about twice a second and applies the same
-//! rules. This module only compares. It sends no requests and raises no alarms.
+//! Every member fetches the chains of its peers ([`store::chain::Report`]) twice a second, or less often while
+//! nothing changes, and applies the same rules. This module only compares. It sends no requests and raises no alarms.
 //!
 //! The chains are compared at the index that most reports contain:
 //!

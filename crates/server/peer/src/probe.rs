@@ -5,11 +5,16 @@ use std::time::Duration;
 
 use http::{Method, StatusCode};
 use jiff::Timestamp;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use super::remote::Remote;
 use super::transport::Transport;
 use net::http_client::{self, Connection, RequestError};
+
+/// A link that answers within this time needs few measurements.
+const PROMPT: Duration = Duration::from_millis(20);
+/// Its next probe follows after this many intervals, which is about etcd's rate.
+const PROMPT_INTERVALS: u32 = 4;
 
 /// The response to a probe, `{"OK":true,"Now":"<time>"}`.
 #[derive(serde::Deserialize)]
@@ -25,19 +30,28 @@ pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
 }
 
 async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration) {
-    let mut ticks = tokio::time::interval(interval);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut connection: Option<Connection> = None;
+    let mut due = Instant::now();
+
     loop {
-        ticks.tick().await;
+        tokio::time::sleep_until(due).await;
+        let begin = Instant::now();
+        due = begin + interval;
+
         let Some(transport) = transport.upgrade() else { return };
         let Some(url) = remote.url() else { continue };
-        let begin = Instant::now();
+        let was_connected = connection.is_some();
         let probe = probe(&transport, &mut connection, &url);
+
         match tokio::time::timeout(transport.timeouts.dial + transport.timeouts.read, probe).await {
             Ok(Ok(health)) => {
-                remote.record_probe(begin.elapsed(), health.now.parse::<Timestamp>().ok().map(Into::into));
-                crate::metrics::round_trip(remote.id, begin.elapsed());
+                let took = begin.elapsed();
+                remote.record_probe(took, health.now.parse::<Timestamp>().ok().map(Into::into));
+                crate::metrics::round_trip(remote.id, took);
+
+                if was_connected && took < PROMPT {
+                    due = begin + interval * PROMPT_INTERVALS;
+                }
             }
             failed => {
                 connection = None;

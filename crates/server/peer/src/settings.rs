@@ -28,7 +28,7 @@ pub struct Timeouts {
     pub write: Duration,
     /// A peer is reported if it answers no forwarded lease request for this long.
     pub forward: Duration,
-    /// The interval between probes.
+    /// The interval between the probes of a link that is new, slow or broken.
     pub probe: Duration,
     /// The timeout for a stalled snapshot transfer, and for the response to a small one. It is long because both ends
     /// wait for disks.
