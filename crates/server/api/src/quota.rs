@@ -18,12 +18,46 @@ const COMPACTOR_KEY: &[u8] = b"compact_rev_key";
 
 /// The pause between two looks at an active alarm.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The pause after a search through all of the history has found too little.
+/// The time until the history is searched again, if it had too little.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 /// The wait for an archiver that may be moving to another member, or whose failure may concern only its retention.
 const DOUBTFUL_ARCHIVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// An archiver rounds its age down to a second, and its report takes some time to arrive.
 const AGE_ERROR_SECONDS: f64 = 1.5;
+
+/// Why the leader does not compact, although the quota is full.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    NoCompactor,
+    /// etcd would not end its alarm without a defragmentation.
+    MayHaveEtcd,
+    LiveData,
+    Archiver,
+    DoubtfulArchiver,
+}
+
+impl Obstacle {
+    fn reason(self) -> &'static str {
+        match self {
+            Obstacle::NoCompactor => "the compactor of Kubernetes has not run in this cluster",
+            Obstacle::MayHaveEtcd => "a member runs etcd, or has not connected since the start of this one",
+            Obstacle::LiveData => "the history has less than a quarter of the quota",
+            Obstacle::Archiver => "waiting for the archiver to store it",
+            Obstacle::DoubtfulArchiver => "waiting briefly for an archiver that may be moving or failing",
+        }
+    }
+}
+
+/// The result of a search through the history.
+#[derive(Clone, Copy)]
+struct Search {
+    began: Instant,
+    /// The compacted revision at that time.
+    compacted: i64,
+    bytes: u64,
+    /// The compaction that frees these bytes, if the history has as many.
+    revision: Option<i64>,
+}
 
 /// Runs until the member stops.
 pub async fn free_kubernetes_history(handle: Handle) {
@@ -33,13 +67,19 @@ pub async fn free_kubernetes_history(handle: Handle) {
 
     while changes.wait_for(|_| has_alarm()).await.is_ok() && !handle.is_stopping() {
         let mut was_full = false;
+        let mut search = None;
+        let mut logged = None;
 
         while has_alarm() && !handle.is_stopping() {
-            if has_compactor(&handle, &mut matched).await {
-                was_full |= is_full(&handle);
-                if let Err(error) = Box::pin(free_quarter(&handle)).await {
-                    tracing::warn!(%error, "cannot compact the history that fills the quota yet");
+            let has_compactor = has_compactor(&handle, &mut matched).await;
+            was_full |= has_compactor && is_full(&handle);
+
+            match Box::pin(free_quarter(&handle, has_compactor, &mut search)).await {
+                Ok(Some(obstacle)) if logged.replace(obstacle) != Some(obstacle) => {
+                    tracing::info!(reason = obstacle.reason(), "the quota is full; not compacting the history");
                 }
+                Ok(_) => {}
+                Err(error) => tracing::warn!(%error, "cannot compact the history that fills the quota yet"),
             }
 
             if was_full && !is_full(&handle) && handle.leads() {
@@ -77,43 +117,58 @@ fn names_compaction(kv: &KeyValue, compacted: i64) -> bool {
     named.is_some_and(|named| named > 0 && (named == compacted || (named < compacted && kv.version > 1)))
 }
 
-/// Compacts once, if this member should and the history is large enough.
-async fn free_quarter(handle: &Handle) -> Result<(), Error> {
+/// Compacts once if this member leads and the quota is full, unless there is an obstacle.
+async fn free_quarter(
+    handle: &Handle,
+    has_compactor: bool,
+    last_search: &mut Option<Search>,
+) -> Result<Option<Obstacle>, Error> {
     if bytes_to_free(handle).is_none() {
-        return Ok(());
+        return Ok(None);
+    }
+    if !has_compactor {
+        return Ok(Some(Obstacle::NoCompactor));
+    }
+    if !handle.peers().are_all_quorate() {
+        return Ok(Some(Obstacle::MayHaveEtcd));
     }
 
+    let is_current = |search: &Search| {
+        search.compacted == handle.view().compacted()
+            && (search.revision.is_some() || search.began.elapsed() < SEARCH_INTERVAL)
+    };
+    if !last_search.as_ref().is_some_and(is_current) {
+        *last_search = search_history(handle).await?;
+    }
+    let Some(search) = *last_search else { return Ok(None) };
+    let Some(revision) = search.revision else { return Ok(Some(Obstacle::LiveData)) };
+
+    let obstacle = awaited_archiver(handle, search.began).await;
+    if obstacle.is_none() && bytes_to_free(handle).is_some() && is_current(&search) {
+        compact(handle, revision, search.bytes).await?;
+    }
+    Ok(obstacle)
+}
+
+/// `None` if nothing needs to be freed after all.
+async fn search_history(handle: &Handle) -> Result<Option<Search>, Error> {
     // The size in use includes the records of the last compaction until they are counted.
     handle.linearizable().await?;
     handle.await_compaction(handle.view().compacted()).await?;
-    let Some(bytes) = bytes_to_free(handle) else { return Ok(()) };
+    let Some(bytes) = bytes_to_free(handle) else { return Ok(None) };
 
     let view = handle.view();
     let compacted = view.compacted();
-    let written_before = Instant::now();
-    let Some(revision) = net::blocking(move || view.compaction_that_frees(bytes)).await else {
-        tokio::time::sleep(SEARCH_INTERVAL).await;
-        return Ok(());
-    };
-
-    let is_needed = || bytes_to_free(handle).is_some() && handle.view().compacted() == compacted;
-    let mut is_logged = false;
-    while is_needed() && awaits_archiver(handle, written_before).await {
-        if !std::mem::replace(&mut is_logged, true) {
-            tracing::info!(revision, "waiting for the archiver to store the history that fills the quota");
-        }
-        tokio::time::sleep(INTERVAL).await;
-    }
-
-    if is_needed() { compact(handle, revision, bytes).await } else { Ok(()) }
+    let began = Instant::now();
+    let revision = net::blocking(move || view.compaction_that_frees(bytes)).await;
+    Ok(Some(Search { began, compacted, bytes, revision }))
 }
 
-/// A quarter of the quota and any excess, if this member leads a cluster of Quorate that has reached its quota.
+/// A quarter of the quota and any excess, if this member leads a cluster that has reached its quota.
 fn bytes_to_free(handle: &Handle) -> Option<u64> {
     let quota = handle.settings().quota_bytes?;
 
-    // etcd would not end its alarm without a defragmentation.
-    let is_in_charge = handle.leads() && !handle.is_stopping() && !handle.peers().has_etcd();
+    let is_in_charge = handle.leads() && !handle.is_stopping();
     (is_in_charge && is_full(handle)).then(|| quota / 4 + handle.view().size_in_use_bytes().saturating_sub(quota))
 }
 
@@ -126,16 +181,23 @@ fn is_full(handle: &Handle) -> bool {
     view.alarms().any(AlarmKind::NO_SPACE) && view.size_in_use_bytes() + needed >= quota
 }
 
-/// Whether an archiver has yet to store the writes from before this moment. It reports to any one member.
-async fn awaits_archiver(handle: &Handle, moment: Instant) -> bool {
+/// The archiver that has yet to store the writes from before this moment. It reports to any one member, so it may have
+/// reported to one that does not answer.
+async fn awaited_archiver(handle: &Handle, moment: Instant) -> Option<Obstacle> {
     let waited = moment.elapsed();
     let members = inspection::survey(handle, false).await;
     let archivers: Vec<_> = members.iter().filter_map(|it| Archiver::of(it.observation.as_ref()?)).collect();
 
-    let is_stored = archivers.iter().any(|it| it.age_seconds + AGE_ERROR_SECONDS <= waited.as_secs_f64());
-    let is_healthy = archivers.iter().any(|it| it.has_reported) && !archivers.iter().any(|it| it.is_failing);
-    let may_be_working = archivers.iter().any(|it| it.has_reported || it.is_configured);
-    !is_stored && (is_healthy || (may_be_working && waited < DOUBTFUL_ARCHIVER_TIMEOUT))
+    if archivers.iter().any(|it| it.age_seconds + AGE_ERROR_SECONDS <= waited.as_secs_f64()) {
+        return None;
+    }
+    if archivers.iter().any(|it| it.has_reported) && !archivers.iter().any(|it| it.is_failing) {
+        return Some(Obstacle::Archiver);
+    }
+
+    let is_unknown = members.iter().any(|it| it.observation.is_none());
+    let may_be_working = is_unknown || archivers.iter().any(|it| it.has_reported || it.is_configured);
+    (may_be_working && waited < DOUBTFUL_ARCHIVER_TIMEOUT).then_some(Obstacle::DoubtfulArchiver)
 }
 
 /// What one member knows of archivers.

@@ -144,7 +144,7 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
         return Err(Refusal::History);
     }
 
-    remote.set_runs_etcd(!headers.contains_key(BOUND_TERM_HEADER));
+    remote.set_runs_quorate(headers.contains_key(BOUND_TERM_HEADER));
     remote.set_lacks_auth(lacks_auth(headers));
     remote.set_version(header(headers, "x-server-version").and_then(Version::parse));
     let inbox = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));

@@ -269,9 +269,9 @@ impl Peers {
         self.transport.remotes.load().members.get(&id)?.active_since()
     }
 
-    /// Whether a member has connected since this one started, and last did so as etcd.
-    pub fn has_etcd(&self) -> bool {
-        self.transport.remotes.load().members.values().any(|remote| remote.runs_etcd())
+    /// Whether every other member has connected since this one started, and last did so as Quorate.
+    pub fn are_all_quorate(&self) -> bool {
+        self.transport.remotes.load().members.values().all(|remote| remote.runs_quorate())
     }
 
     /// A member that last connected as a version of Quorate that cannot apply entries about users and roles.

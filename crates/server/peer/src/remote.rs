@@ -89,7 +89,7 @@ pub(super) struct Remote {
     /// Counts the responses to forwarded lease requests.
     pub lease_responses: AtomicU64,
     lacks_auth: AtomicBool,
-    runs_etcd: AtomicBool,
+    runs_quorate: AtomicBool,
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
     /// The versions of members that the peer knew when this member last connected to it.
@@ -151,7 +151,7 @@ impl Remote {
             process: AtomicU64::new(0),
             lease_responses: AtomicU64::new(0),
             lacks_auth: AtomicBool::new(false),
-            runs_etcd: AtomicBool::new(false),
+            runs_quorate: AtomicBool::new(false),
             version: Mutex::default(),
             reported_versions: Mutex::default(),
             round_trips: Mutex::default(),
@@ -167,13 +167,13 @@ impl Remote {
         self.urls.lock().all.clone()
     }
 
-    /// Whether the peer last connected as etcd.
-    pub fn runs_etcd(&self) -> bool {
-        self.runs_etcd.load(Ordering::Relaxed)
+    /// Whether the peer last connected as Quorate.
+    pub fn runs_quorate(&self) -> bool {
+        self.runs_quorate.load(Ordering::Relaxed)
     }
 
-    pub fn set_runs_etcd(&self, runs_etcd: bool) {
-        self.runs_etcd.store(runs_etcd, Ordering::Relaxed);
+    pub fn set_runs_quorate(&self, runs_quorate: bool) {
+        self.runs_quorate.store(runs_quorate, Ordering::Relaxed);
     }
 
     /// Whether the peer last connected as a version of Quorate without authentication.

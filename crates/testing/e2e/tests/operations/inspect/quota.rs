@@ -56,11 +56,21 @@ async fn await_writes(client: &Client) {
     until("writes are accepted again", async || try_put(client, BUSY).await.ok()).await;
 }
 
-/// Checks that a full quota stays as it is. A member looks at its alarm twice a second, and does not log that.
-async fn expect_no_compaction(cluster: &Cluster, first: i64) {
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
-    assert!(has_revision(&cluster.client(), first).await);
-    assert!(try_put(&cluster.client(), BUSY).await.is_err());
+/// Checks that the leader, which is the first member, leaves a full quota as it is for this reason.
+async fn expect_no_compaction(cluster: &Cluster, first: i64, reason: &str) {
+    cluster.members[0].logged(reason).await;
+
+    let client = cluster.members[0].client();
+    assert!(has_revision(&client, first).await);
+    assert!(try_put(&client, BUSY).await.is_err());
+}
+
+async fn report_until_writes_return(client: &Client) {
+    until("writes are accepted again", async || {
+        report(client, 0).await;
+        try_put(client, BUSY).await.ok()
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -97,11 +107,7 @@ async fn a_failed_or_a_small_compaction_of_kubernetes_does_not_prevent_it() {
     cluster.members[0].logged("waiting for the archiver").await;
     client.compact(CompactionRequest { revision: first, physical: true }).await.expect("a compaction");
 
-    until("writes are accepted again", async || {
-        report(&client, 0).await;
-        try_put(&client, BUSY).await.ok()
-    })
-    .await;
+    report_until_writes_return(&client).await;
     cluster.members[0].logged(COMPACTED).await;
 }
 
@@ -120,19 +126,19 @@ async fn a_restart_does_not_end_the_compactions() {
 }
 
 #[tokio::test]
-async fn a_member_that_is_down_does_not_keep_the_cluster_read_only() {
+async fn a_member_that_fails_neither_keeps_its_alarm_nor_hides_its_archiver() {
     let mut cluster = start("quota-down", vec![our_program(); 3], &[QUOTA]).await;
     cluster.make_leader(0).await;
     let client = cluster.members[2].client();
     compact_as_kubernetes(&client).await;
 
-    // The archiver delays the compaction, and the restart makes the members forget it.
     report(&client, 3_600).await;
-    fill(&client, |_| BUSY.to_owned()).await;
-    cluster.kill_all_when_durable().await;
+    let [first, _] = fill(&client, |_| BUSY.to_owned()).await;
+    expect_no_compaction(&cluster, first, "waiting for the archiver").await;
 
-    (0..2).for_each(|number| cluster.members[number].start());
-    await_writes(&cluster.client_of(&[0, 1])).await;
+    cluster.members[2].crash();
+    expect_no_compaction(&cluster, first, "an archiver that may be moving").await;
+    report_until_writes_return(&cluster.members[1].client()).await;
 }
 
 #[tokio::test]
@@ -145,35 +151,42 @@ async fn the_compaction_waits_for_a_healthy_archiver_at_any_member() {
     report(&client, 3_600).await;
     let [first, _] = fill(&client, |_| BUSY.to_owned()).await;
     report(&client, 3_600).await;
-    cluster.members[0].logged("waiting for the archiver").await;
-    expect_no_compaction(&cluster, first).await;
+    expect_no_compaction(&cluster, first, "waiting for the archiver").await;
 
-    until("writes are accepted again", async || {
-        report(&client, 0).await;
-        try_put(&client, BUSY).await.ok()
-    })
-    .await;
+    report_until_writes_return(&client).await;
 }
 
 #[tokio::test]
-async fn live_data_another_user_or_the_flag_prevent_the_compaction() {
-    let is_left_alone = async |title, flag, is_kubernetes, keys| {
-        let cluster = start(title, vec![our_program()], &[QUOTA, flag]).await;
-        if is_kubernetes {
-            compact_as_kubernetes(&cluster.client()).await;
-        } else {
-            put(&cluster.client(), "compact_rev_key", "1").await;
-        }
+async fn live_data_is_not_compacted() {
+    let cluster = start("quota-live", vec![our_program()], &[QUOTA]).await;
+    compact_as_kubernetes(&cluster.client()).await;
 
-        let [first, _] = fill(&cluster.client(), |number| format!("{BUSY}{}", number % keys)).await;
-        expect_no_compaction(&cluster, first).await;
-    };
+    let [first, _] = fill(&cluster.client(), |number| format!("{BUSY}{}", number % 33)).await;
+    expect_no_compaction(&cluster, first, "less than a quarter").await;
+}
 
-    tokio::join!(
-        is_left_alone("quota-live", "--auto-disarm-nospace=true", true, 33),
-        is_left_alone("quota-other", "--auto-disarm-nospace=true", false, 1),
-        is_left_alone("quota-flag", "--auto-disarm-nospace=false", true, 1),
-    );
+#[tokio::test]
+async fn the_history_of_another_user_is_not_compacted() {
+    let cluster = start("quota-other", vec![our_program()], &[QUOTA]).await;
+    put(&cluster.client(), "compact_rev_key", "1").await;
+
+    let [first, _] = fill(&cluster.client(), |_| BUSY.to_owned()).await;
+    expect_no_compaction(&cluster, first, "the compactor of Kubernetes has not run").await;
+}
+
+#[tokio::test]
+async fn the_flag_prevents_the_compaction() {
+    let cluster = start("quota-flag", vec![our_program()], &[QUOTA, "--auto-disarm-nospace=false"]).await;
+    compact_as_kubernetes(&cluster.client()).await;
+    let [first, _] = fill(&cluster.client(), |_| BUSY.to_owned()).await;
+
+    // A cluster without the flag shows how long it would take.
+    let control = start("quota-control", vec![our_program()], &[QUOTA]).await;
+    compact_as_kubernetes(&control.client()).await;
+    fill(&control.client(), |_| BUSY.to_owned()).await;
+    await_writes(&control.client()).await;
+
+    assert!(has_revision(&cluster.client(), first).await);
 }
 
 #[cfg(feature = "all")]
@@ -181,14 +194,20 @@ mod with_etcd {
     use super::*;
 
     #[tokio::test]
-    async fn the_history_is_not_compacted_beside_a_member_of_etcd() {
+    async fn the_history_is_not_compacted_beside_a_member_of_etcd_even_if_that_is_down() {
         let programs = vec![our_program(), our_program(), testkit::etcd_3_7("etcd")];
-        let cluster = start("quota-mixed", programs, &[QUOTA]).await;
+        let mut cluster = start("quota-mixed", programs, &[QUOTA]).await;
         cluster.make_leader(0).await;
         let client = cluster.members[0].client();
         compact_as_kubernetes(&client).await;
 
         let [first, _] = fill(&client, |_| BUSY.to_owned()).await;
-        expect_no_compaction(&cluster, first).await;
+        expect_no_compaction(&cluster, first, "a member runs etcd").await;
+
+        cluster.kill_all_when_durable().await;
+        cluster.members.iter_mut().for_each(testkit::Member::clear_log);
+        (0..2).for_each(|number| cluster.members[number].start());
+        cluster.any_logged("the reason", |line| line.contains("a member runs etcd")).await;
+        assert!(has_revision(&cluster.client_of(&[0, 1]), first).await);
     }
 }
