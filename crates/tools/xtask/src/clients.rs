@@ -29,7 +29,7 @@ struct ClientProgram {
     prepare: fn(&Path) -> Result<Command>,
 }
 
-const ALL: [ClientProgram; 12] = [
+const ALL: [ClientProgram; 16] = [
     ClientProgram { name: "go-3.7", require: go::require, prepare: |cache| prepare::go(cache, "go", "go.mod") },
     ClientProgram { name: "go-3.6", require: go::require, prepare: |cache| prepare::go(cache, "go", "go-3.6.mod") },
     ClientProgram { name: "go-3.5", require: go::require, prepare: |cache| prepare::go(cache, "go", "go-3.5.mod") },
@@ -42,6 +42,14 @@ const ALL: [ClientProgram; 12] = [
     ClientProgram { name: "openapi", require: require_python, prepare: |cache| prepare::python(cache, "openapi") },
     ClientProgram { name: "node", require: require_node, prepare: prepare::node },
     ClientProgram { name: "java", require: require_java, prepare: prepare::java },
+    ClientProgram { name: "reconnect-go-3.7", require: go::require, prepare: |_| prepare::go_reconnect("go.mod") },
+    ClientProgram { name: "reconnect-go-3.5", require: go::require, prepare: |_| prepare::go_reconnect("go-3.5.mod") },
+    ClientProgram {
+        name: "reconnect-go-3.5.0",
+        require: go::require,
+        prepare: |_| prepare::go_reconnect("../go-first/go.mod"),
+    },
+    ClientProgram { name: "reconnect-java", require: require_java, prepare: prepare::java_reconnect },
 ];
 
 fn require_python() -> Result<()> {
@@ -64,6 +72,9 @@ const PLAIN: [&str; 3] = ["go-3.5.0", "python", "openapi"];
 
 /// Programs for a feature that the real etcd lacks: the gateway's OpenAPI description.
 const ONLY_OURS: [&str; 1] = ["openapi"];
+
+/// Programs with this prefix test Quorate's eager notifications, in plain text at a member and at the gRPC proxy.
+const RECONNECT: &str = "reconnect-";
 
 /// Programs for API version 2. They are compared with etcd 3.5, the last release that has it.
 const V2: [&str; 2] = ["go-v2", "python-v2"];
@@ -100,15 +111,20 @@ pub fn run(only: Option<&str>) -> Result<()> {
         let real = if V2.contains(&client.name) {
             Server { name: "etcd 3.5.1", program: real_etcd::fetch_3_5()?.join("etcd"), is_generated: false }
         } else {
-            Server { name: "etcd 3.7.4", program: real_etcd::build_3_7()?.join("etcd"), is_generated: false }
+            Server { name: "etcd 3.7", program: real_etcd::build_3_7()?.join("etcd"), is_generated: false }
         };
         let started = Instant::now();
         let program = (client.prepare)(&prepare::cache())
             .with_context(|| format!("cannot prepare the client {}", client.name))?;
         let prepared = started.elapsed();
-        let servers = if ONLY_OURS.contains(&client.name) { &[&ours][..] } else { &[&ours, &real] };
+
+        let is_reconnect = client.name.starts_with(RECONNECT);
+        let servers = if is_reconnect || ONLY_OURS.contains(&client.name) { &[&ours][..] } else { &[&ours, &real] };
         let mut errors = run_against_all(&bin, client.name, &program, servers)?;
-        errors.extend(run_against_all(&bin, client.name, &program, &[&generated])?);
+        if !is_reconnect {
+            errors.extend(run_against_all(&bin, client.name, &program, &[&generated])?);
+        }
+
         let times = format!(
             "{:.0} s after {:.0} s to prepare",
             (started.elapsed() - prepared).as_secs_f64(),
@@ -160,6 +176,8 @@ fn run_against(bin: &Path, name: &str, server: &Server, program: &Command) -> Re
     cluster.arg("--etcd").arg(&server.program).arg("--directory").arg(directory);
     if server.is_generated {
         cluster.arg("--generated");
+    } else if name.starts_with(RECONNECT) {
+        cluster.arg("--proxy");
     } else if !PLAIN.contains(&name) {
         cluster.arg("--tls");
     }

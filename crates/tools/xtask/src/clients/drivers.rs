@@ -45,7 +45,7 @@ impl Driver {
             Driver::Go => go::build("clients/go", "./driver", "driver").map(Command::new),
             Driver::Jetcd => {
                 require_java()?;
-                prepare::java_class(&cache, &[folder.join("Driver.java")], "Driver", &["-Xlint:all,-path", "-Werror"])
+                prepare::java_class(&cache, &[folder.join("Driver.java")], "Driver", &prepare::JAVA_LINTS)
             }
             Driver::Grpcio => python("grpcio_driver.py"),
             Driver::Node => require_node().and_then(|()| prepare::node_script(&cache, &folder.join("driver.js"))),

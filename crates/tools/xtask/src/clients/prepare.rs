@@ -7,6 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The flags with which javac treats all its warnings as errors.
+pub const JAVA_LINTS: [&str; 2] = ["-Xlint:all,-path", "-Werror"];
+
 /// Where libraries and tools are installed.
 pub fn cache() -> PathBuf {
     shell::root().join(".cache").join("clients")
@@ -23,6 +26,15 @@ pub fn go(cache: &Path, folder: &str, module: &str) -> Result<Command> {
     let program = cache.join("bin").join(format!("{folder}-{}", module.trim_end_matches(".mod")));
     let mut build = go::command(&source(folder), "build");
     build.args(["-modfile", module, "-o"]).arg(&program).arg(".");
+    shell::run(build)?;
+    Ok(Command::new(program))
+}
+
+/// Builds `go/reconnect` with the client of this module file.
+pub fn go_reconnect(module: &str) -> Result<Command> {
+    let program = cache().join("go").join("bin").join("reconnect");
+    let mut build = go::command(&source("go"), "build");
+    build.env("CGO_ENABLED", "0").args(["-modfile", module, "-o"]).arg(&program).arg("./reconnect");
     shell::run(build)?;
     Ok(Command::new(program))
 }
@@ -125,6 +137,11 @@ pub fn java(cache: &Path) -> Result<Command> {
     }
     sources.sort();
     java_class(cache, &sources, "Main", &[])
+}
+
+/// Builds `java/Reconnect.java`.
+pub fn java_reconnect(cache: &Path) -> Result<Command> {
+    java_class(cache, &[source("java").join("Reconnect.java")], "Reconnect", &JAVA_LINTS)
 }
 
 /// Maven fetches the libraries and writes the classpath, and javac compiles with these flags.

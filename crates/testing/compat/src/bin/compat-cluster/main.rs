@@ -48,6 +48,9 @@ struct Arguments {
     /// Serve API version 2
     #[arg(long)]
     enable_v2: bool,
+    /// Add the gRPC proxy as a further endpoint
+    #[arg(long, conflicts_with_all = ["tls", "generated"])]
+    proxy: bool,
     /// The program and its arguments
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
@@ -106,6 +109,12 @@ fn plan(arguments: &Arguments, ports: &Ports) -> Result<Vec<Member>> {
         if let Some(files) = &files {
             member.add_mutual_tls_flags(&files.authority, &files.member);
         }
+    }
+
+    if arguments.proxy {
+        let port = ports.port(2 * MEMBERS as u16);
+        let endpoints = [members[0].endpoint()];
+        members.push(Member::proxy("grpc-proxy", arguments.etcd.clone(), &arguments.directory, port, &endpoints));
     }
     Ok(members)
 }
