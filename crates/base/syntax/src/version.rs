@@ -5,7 +5,7 @@ use std::fmt;
 /// Quorate's own version.
 pub const QUORATE: &str = env!("CARGO_PKG_VERSION");
 /// The etcd release that etcd, etcdctl and etcdutl are compatible with, and report as their version.
-pub const SERVER: &str = "3.7.4";
+pub const SERVER: &str = "3.7.5";
 /// The oldest cluster version that this server supports.
 pub const MIN_CLUSTER: &str = "3.0.0";
 /// The oldest etcd that can be in one cluster with this server.
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn version_endpoint_before_and_after_the_decision() {
-        assert_eq!(json(None), r#"{"etcdserver":"3.7.4","etcdcluster":"not_decided","storage":"unknown"}"#);
-        assert_eq!(json(Some("3.7.0")), r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
+        assert_eq!(json(None), r#"{"etcdserver":"3.7.5","etcdcluster":"not_decided","storage":"unknown"}"#);
+        assert_eq!(json(Some("3.7.0")), r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
     }
 }

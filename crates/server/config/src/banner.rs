@@ -28,7 +28,7 @@ mod tests {
     #[test]
     fn quorates_version_follows_etcds_four_lines() {
         let text = banner("1234abc");
-        assert!(text.starts_with("etcd Version: 3.7.4\nGit SHA: 1234abc\n"), "{text}");
+        assert!(text.starts_with("etcd Version: 3.7.5\nGit SHA: 1234abc\n"), "{text}");
         assert_eq!(text.lines().skip(4).collect::<Vec<_>>(), [format!("Quorate Version: {QUORATE}")]);
     }
 }

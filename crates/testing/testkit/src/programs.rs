@@ -62,7 +62,7 @@ pub fn etcd_3_6(name: &str) -> PathBuf {
     real("QUORATE_ETCD_36_BIN", ".cache/etcd-3.6/bin", name)
 }
 
-/// One of the programs of etcd 3.7.4: `etcd`, `etcdctl` or `etcdutl`.
+/// One of the programs of etcd 3.7: `etcd`, `etcdctl` or `etcdutl`.
 #[track_caller]
 pub fn etcd_3_7(name: &str) -> PathBuf {
     real("QUORATE_ETCD_37_BIN", ".cache/etcd-3.7/bin", name)

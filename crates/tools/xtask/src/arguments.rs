@@ -132,7 +132,7 @@ pub enum Task {
     Migrate(migrate::Options),
     /// Writes the table with which Kubernetes objects are decoded, from the Go modules of Kubernetes
     KubernetesSchema,
-    /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints their directories
+    /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.5, and prints their directories
     RealEtcd {
         /// Also build 3.5.37 and 3.6.18
         #[arg(long)]

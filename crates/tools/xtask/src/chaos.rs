@@ -65,7 +65,7 @@ pub fn run(runs: &[Options]) -> Result<()> {
     Ok(())
 }
 
-/// Prints these rows of the availability table, or all. Fails if Quorate is worse than etcd 3.7.4.
+/// Prints these rows of the availability table, or all. Fails if Quorate is worse than etcd 3.7.
 pub fn table(rows: &[String]) -> Result<()> {
     let (bin, etcd) = (Profile::Optimised.programs(&["etcd", "chaos"])?, real_etcd::build_3_7()?.join("etcd"));
     let table = || {
@@ -76,7 +76,7 @@ pub fn table(rows: &[String]) -> Result<()> {
     rerun_if_inconclusive("chaos --table", table()?, table)
 }
 
-/// Prints the table of clients. Fails if a client is worse off than with etcd 3.7.4.
+/// Prints the table of clients. Fails if a client is worse off than with etcd 3.7.
 pub fn clients(options: &ClientOptions) -> Result<()> {
     let programs = ["chaos", "chaos-driver"].into_iter().chain(options.etcd.is_none().then_some("etcd"));
     let (bin, real) =

@@ -15,7 +15,7 @@ pub struct Options {
     pub minutes: Option<u64>,
 }
 
-/// The default number of seeds against 3.5.1: one per kind of lane. 3.7.4 runs all seeds, which cover every combination
+/// The default number of seeds against 3.5.1: one per kind of lane. 3.7 runs all seeds, which cover every combination
 /// of a range's options.
 const SEEDS_3_5: &str = "8";
 /// The number of seeds through the proxies.

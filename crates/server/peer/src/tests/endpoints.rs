@@ -19,7 +19,7 @@ async fn the_read_only_endpoints_respond_like_etcd() {
     );
     assert_eq!(
         send_request(&two, "GET /version", &[], "").await.1,
-        "{\"etcdserver\":\"3.7.4\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}"
+        "{\"etcdserver\":\"3.7.5\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}"
     );
     assert_eq!(send_request(&two, "GET /downgrade/enabled", &[], "").await, (200, "true".to_owned()));
     two.local.removed.lock().unwrap().insert(MemberId(9));

@@ -171,7 +171,7 @@ async fn a_silent_stream_is_dialled_again() {
                 "x-server-from: 1\r\n",
                 "x-raft-to: 2\r\n",
                 "x-etcd-cluster-id: c1\r\n",
-                "x-server-version: 3.7.4\r\n",
+                "x-server-version: 3.7.5\r\n",
                 "x-min-cluster-version: 3.0.0\r\n",
             ] {
                 assert!(head.contains(header), "{header} in {head}");

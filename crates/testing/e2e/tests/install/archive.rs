@@ -78,7 +78,7 @@ fn etcdctl_can_be_extracted_alone_and_renamed() {
     succeed(tar.current_dir(&directory), b"");
     let renamed = directory.path().join("etcdctl-quorate");
     fs::rename(directory.path().join("etcdctl"), &renamed).unwrap();
-    assert_eq!(succeed(command(renamed).arg("version"), b""), "etcdctl version: 3.7.4\nAPI version: 3.7\n");
+    assert_eq!(succeed(command(renamed).arg("version"), b""), "etcdctl version: 3.7.5\nAPI version: 3.7\n");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn the_version_names_the_commit() {
     assert_eq!(
         Unpacked::new().output("etcd", "--version").replace("-dirty", ""),
         format!(
-            "etcd Version: 3.7.4\nGit SHA: {commit}Go Version: none (Rust)\nGo OS/Arch: linux/amd64\n\
+            "etcd Version: 3.7.5\nGit SHA: {commit}Go Version: none (Rust)\nGo OS/Arch: linux/amd64\n\
              Quorate Version: {VERSION}\n"
         )
     );

@@ -1,7 +1,7 @@
 //! Tests who may send which request, with gRPC calls to real processes.
 //!
 //! `matrix` sends every case as every identity and compares the outcome with `model`. A sample of the cells
-//! also goes to etcd 3.7.4, and `differential` sends random requests to both programs.
+//! also goes to etcd 3.7, and `differential` sends random requests to both programs.
 //!
 //! | variable | effect |
 //! |---|---|

@@ -1,5 +1,5 @@
 //! Differences between etcd releases and Quorate. Each row of the table in docs/internals/exclusions.md has a test
-//! of the same name, which runs against etcd 3.5.1, etcd 3.7.4 and Quorate.
+//! of the same name, which runs against etcd 3.5.1, etcd 3.7 and Quorate.
 
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;

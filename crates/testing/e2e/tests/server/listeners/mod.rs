@@ -1,6 +1,6 @@
 //! Listeners: with and without TLS, on TCP ports and unix sockets, and several at once.
 //!
-//! The expected behaviour was observed with etcd 3.7.4.
+//! The expected behaviour was observed with etcd 3.7.
 
 mod exposure;
 mod lenient;

@@ -1,4 +1,4 @@
-//! Each alert of etcd's mixin meets a real fault. The metrics in its expression move as they do in etcd 3.7.4.
+//! Each alert of etcd's mixin meets a real fault. The metrics in its expression move as they do in etcd 3.7.
 //!
 //! `etcdInsufficientMembers` reads only `up`, which Prometheus sets.
 

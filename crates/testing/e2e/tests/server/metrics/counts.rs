@@ -11,7 +11,7 @@ use quorate_client::Client;
 use std::path::PathBuf;
 use testkit::{Cluster, until};
 
-/// The values observed in etcd 3.7.4 after [`load`].
+/// The values observed in etcd 3.7 after [`load`].
 const OBSERVED: &str = include_str!("counts.txt");
 
 async fn load(client: &Client) {

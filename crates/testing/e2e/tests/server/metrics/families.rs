@@ -6,7 +6,7 @@ use proto::etcdserverpb::{AlarmRequest, PutRequest, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use testkit::{Cluster, http1};
 
-/// The families observed in etcd 3.7.4.
+/// The families observed in etcd 3.7.
 const OBSERVED: &str = include_str!("families.txt");
 
 /// One line of `families.txt`.

@@ -1,4 +1,4 @@
-//! Compares `/metrics` with the recorded output of etcd 3.7.4, using real processes on loopback.
+//! Compares `/metrics` with the recorded output of etcd 3.7, using real processes on loopback.
 
 mod page;
 

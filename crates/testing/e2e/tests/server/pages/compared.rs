@@ -1,4 +1,4 @@
-//! Requests every path of every listener with several methods. `pages.txt` holds the responses of etcd 3.7.4.
+//! Requests every path of every listener with several methods. `pages.txt` holds the responses of etcd 3.7.
 //!
 //! With `PAGES_UPDATE=1`, the test `etcd_responds_as_recorded` regenerates that file.
 

@@ -80,7 +80,7 @@ async fn a_member_reports_its_state() {
     let mut client = member.grpc().await;
     let status: StatusResponse = client.unary(path::STATUS, StatusRequest {}).await;
     let header = status.header.unwrap();
-    assert_eq!((status.version.as_str(), status.storage_version.as_str()), ("3.7.4", "3.7.0"));
+    assert_eq!((status.version.as_str(), status.storage_version.as_str()), ("3.7.5", "3.7.0"));
     assert_eq!((status.leader, status.raft_term, header.revision), (header.member_id, header.raft_term, 1));
     assert!(status.raft_applied_index > 0 && status.raft_index >= status.raft_applied_index);
     assert_eq!((status.is_learner, status.errors.len(), status.db_size_quota), (false, 0, 2 << 30));
@@ -154,7 +154,7 @@ async fn one_port_for_http_and_grpc() {
 
     let version = member.get("/version").await;
     assert_eq!(version.header("content-type"), "application/json");
-    assert_eq!(version.body, r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
+    assert_eq!(version.body, r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
     assert_eq!(member.get("/health?serializable=true").await.body, r#"{"health":"true","reason":""}"#);
     let ready = member.get("/readyz?verbose&exclude=linearizable_read").await;
     assert_eq!(ready.body, "[+]data_corruption ok\n[+]serializable_read ok\n[+]disk_space ok\n[+]non_learner ok\nok\n");
@@ -169,7 +169,7 @@ async fn one_port_for_http_and_grpc() {
     for line in [
         "\n# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 1\n",
         "\n# TYPE etcd_server_proposals_failed_total counter\netcd_server_proposals_failed_total 0\n",
-        "\netcd_server_version{server_version=\"3.7.4\"} 1\n",
+        "\netcd_server_version{server_version=\"3.7.5\"} 1\n",
         "\netcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.001\"} ",
         &format!("\ngrpc_server_started_total{{{hash}\n"),
         &format!("\ngrpc_server_handled_total{{grpc_code=\"OK\",{hash}\n"),

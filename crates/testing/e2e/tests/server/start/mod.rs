@@ -1,6 +1,6 @@
 //! Startup and shutdown as operators and tools see them: manifests, log records and exit statuses.
 //!
-//! The expected behaviour was observed with etcd 3.7.4.
+//! The expected behaviour was observed with etcd 3.7.
 
 mod files;
 mod logs;

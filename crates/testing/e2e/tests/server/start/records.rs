@@ -26,7 +26,7 @@ const RECORDS: [(&str, &str); 15] = [
     ("closed etcd server", "name data-dir advertise-peer-urls advertise-client-urls"),
 ];
 
-/// The fields of etcd 3.7.4's startup record.
+/// The fields of etcd 3.7's startup record.
 const START: &str = "etcd-version git-sha go-version go-os go-arch max-cpu-set max-cpu-available member-initialized name \
     data-dir wal-dir wal-dir-dedicated member-dir force-new-cluster heartbeat-interval election-timeout \
     initial-election-tick-advance snapshot-count max-wals max-snapshots snapshot-catchup-entries \

@@ -158,7 +158,7 @@ fn environment_and_flags() {
     ] {
         let (ours, theirs) = (raw(&mine, words, environment), raw(&theirs, words, environment));
         if words[0] == "version" {
-            assert_eq!(ours.text(), "etcdctl version: 3.7.4\nAPI version: 3.7\n");
+            assert_eq!(ours.text(), "etcdctl version: 3.7.5\nAPI version: 3.7\n");
             continue;
         }
         assert_eq!(ours, theirs, "{words:?} {environment:?}");

@@ -1,4 +1,4 @@
-//! Sends the same random requests to etcd 3.7.4 and to Quorate. Responses, errors and auth revisions must be equal.
+//! Sends the same random requests to etcd 3.7 and to Quorate. Responses, errors and auth revisions must be equal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
