@@ -4,7 +4,8 @@ use crate::build::Profile;
 use crate::clients::Driver;
 use crate::schedule::{self, Step};
 use crate::{
-    chaos, chart, clients, compat, console, dist, e2e, migrate, packages, reference, shell, tidy, tools, workflows,
+    chaos, chart, clients, compat, console, dist, e2e, kubernetes_storage, migrate, packages, reference, shell, tidy,
+    tools, workflows,
 };
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
@@ -91,7 +92,7 @@ const BASIC: [Step; 8] = [
 const BESIDE_E2E: [&str; 2] = ["sim", "lints"];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 25] = [
+const FURTHER: [Step; 26] = [
     ("documentation", documentation),
     ("book", book),
     ("client-lints", clients::lint),
@@ -113,6 +114,7 @@ const FURTHER: [Step; 25] = [
     }),
     ("clients", || clients::run(None)),
     ("patroni", clients::patroni),
+    ("kubernetes", kubernetes_storage::check),
     ("console", console::test),
     ("migrate", migrate::check),
     ("install", e2e::install),

@@ -19,6 +19,7 @@ mod fuzz;
 mod go;
 mod imports;
 mod kubernetes_schema;
+mod kubernetes_storage;
 mod migrate;
 mod outcome;
 mod packages;

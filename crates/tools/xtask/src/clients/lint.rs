@@ -1,8 +1,8 @@
 //! Checks the format, lints and types of the programs for API version 2 and Patroni, of the drivers, of the
-//! benchmark's Go program, and of `.ci/book.py`. It changes no file.
+//! newer Go programs, and of `.ci/book.py`. It changes no file.
 
 use super::{prepare, require_python};
-use crate::{console, go, shell};
+use crate::{console, go, kubernetes_storage, shell};
 use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -12,8 +12,9 @@ pub fn lint() -> Result<()> {
     go::require()?;
     require_python()?;
     lint_go(&prepare::source("go-v2"))?;
-    lint_go(&prepare::source("go").join("driver"))?;
-    lint_go(&prepare::source("go").join("load"))?;
+    ["driver", "load", "reconnect"].iter().try_for_each(|name| lint_go(&prepare::source("go").join(name)))?;
+    // Its own step runs `go vet`, which must first compile Kubernetes.
+    check_go_format(&kubernetes_storage::source())?;
     ["python-v2", "patroni", "drivers"].iter().try_for_each(|name| lint_python(&prepare::source(name)))?;
     lint_python(&shell::root().join(".ci"))?;
     lint_node(&prepare::source("drivers"))?;
@@ -35,11 +36,16 @@ fn lint_node(folder: &Path) -> Result<()> {
     shell::run(types).and_then(|()| shell::run(biome))
 }
 
-fn lint_go(folder: &Path) -> Result<()> {
+fn check_go_format(folder: &Path) -> Result<()> {
     let mut format = Command::new("gofmt");
     format.arg("-l").arg(folder);
     let unformatted = shell::stdout(format)?;
     ensure!(unformatted.is_empty(), "these files need `gofmt -w`:\n{unformatted}");
+    Ok(())
+}
+
+fn lint_go(folder: &Path) -> Result<()> {
+    check_go_format(folder)?;
     let mut vet = go::command(folder, "vet");
     // etcd 3.7 is built with this setting, so both share the compiled standard library.
     vet.env("CGO_ENABLED", "0");
