@@ -3,7 +3,7 @@
 //! A gRPC message starts with its length, so the keys are walked twice. The first walk takes the sizes
 //! from the index. The second encodes one piece at a time, as fast as the caller consumes them. Both use the same
 //! immutable view. Only the last key is kept between pieces. A response that is not in key order also needs a few bytes
-//! per key.
+//! per key. One with only the keys of an old revision keeps its beginning, because finding it again would double its cost.
 //!
 //! The result must equal that of [`range`](crate::range::range) for the same request. The tests compare the two.
 
@@ -32,7 +32,7 @@ const SORTED_BYTES: usize = size_of::<Sorted>();
 
 /// A sorted `keys_only` response keeps the KeyValues of records of this size or more, instead of reading them.
 const KEPT_RECORD_BYTES_MIN: usize = 1 << 10;
-/// The memory for them: for each key of the range, and in all.
+/// The memory for the KeyValues that a response keeps: for each key of the range, and in all.
 const KEPT_BYTES_PER_KEY: usize = 256;
 const KEPT_BYTES_MAX: usize = 16 << 20;
 /// The memory of a kept KeyValue, apart from its bytes.
@@ -53,6 +53,8 @@ pub struct LongRange {
     /// The mean size of a KeyValue as a field. At least 1.
     field_bytes_mean: usize,
     part: Part,
+    /// The fields that were encoded while measuring, and are not written yet. They precede the rest.
+    encoded: Bytes,
     rest: Rest,
     /// KeyValues without their values, by revision, and their memory.
     kept: BTreeMap<Revision, Bytes>,
@@ -90,15 +92,12 @@ impl Sorted {
     }
 }
 
-/// The peak memory that [`LongRange::measure`] uses for sorting, in bytes.
+/// The peak memory that [`LongRange::measure`] uses for sorting and for the KeyValues that it keeps, in bytes.
 pub(crate) fn sorted_bytes(context: &ReadContext<'_>, request: &RangeRequest) -> usize {
-    match Options::of(context, request) {
-        Ok(options) if !options.by_key && !request.count_only => {
-            sorted_max(context, request, &options) * SORTED_BYTES + kept_bytes_max(context, request, &options)
-        }
-        // The range is in key order, count-only or refused.
-        _ => 0,
-    }
+    let Some(options) = Options::of(context, request).ok().filter(|_| !request.count_only) else { return 0 };
+
+    let sorted = if options.by_key { 0 } else { sorted_max(context, request, &options) };
+    sorted * SORTED_BYTES + kept_bytes_max(context, request, &options)
 }
 
 impl View {
@@ -123,6 +122,7 @@ impl LongRange {
             record_bytes_max: 0,
             field_bytes_mean: 1,
             part: Part::Header,
+            encoded: Bytes::new(),
             rest: Rest::Keys(0, None),
             kept: BTreeMap::new(),
             kept_bytes: 0,
@@ -143,11 +143,11 @@ impl LongRange {
         header.field_len() + self.kvs_bytes + scalar_len(3, self.more.into()) + scalar_len(4, self.count as u64)
     }
 
-    /// The memory held for the sorted keys that are not written yet, in bytes.
+    /// The memory held for the keys that are not written yet, in bytes.
     pub fn held_bytes(&self) -> usize {
         match &self.rest {
             Rest::Sorted(hits) if hits.len() > 0 => hits.len() * SORTED_BYTES + self.kept_bytes,
-            _ => 0,
+            _ => self.encoded.len(),
         }
     }
 
@@ -210,23 +210,39 @@ impl LongRange {
         let LongRange { request, options, .. } = &*self;
         let limit = if options.limit == 0 { usize::MAX } else { options.limit };
         let (mut returned, mut bytes, mut largest) = (0, 0, 0);
+
+        let encoded_max = kept_bytes_max(context, request, options);
+        let mut encoded = Vec::with_capacity(encoded_max);
+        let mut encoded_keys = 0;
+        let mut last_encoded = Vec::new();
+
         let walked = range::walk(context, request, options, |key, version| {
-            if returned < limit {
-                returned += 1;
-                let size = match request.keys_only {
-                    true => range::bare(context, key, version)?.encoded_len(),
-                    false => context.kv_size(&version)?,
-                };
-                bytes += delimited_len(KVS, size);
-                largest = largest.max(if request.keys_only { size } else { version.size_bytes() });
+            if returned == limit {
+                return Ok(ControlFlow::Continue(()));
+            }
+
+            let bare = request.keys_only.then(|| range::bare(context, key, version)).transpose()?;
+            let size = bare.as_ref().map_or_else(|| context.kv_size(&version), |kv| Ok(kv.encoded_len()))?;
+            returned += 1;
+            bytes += delimited_len(KVS, size);
+            largest = largest.max(if request.keys_only { size } else { version.size_bytes() });
+
+            if let Some(kv) = bare.filter(|_| bytes <= encoded_max) {
+                put_bytes(KVS, &kv.encode(), &mut encoded);
+                encoded_keys += 1;
+                key.clone_into(&mut last_encoded);
             }
             Ok(ControlFlow::Continue(()))
         })?;
+
         let Walked { count, passed } = walked.expect("the callback never breaks");
         (self.count, self.kvs_bytes, self.record_bytes_max) = (count, bytes, largest);
         self.field_bytes_mean = (bytes / returned.max(1)).max(1);
         self.more = passed > limit;
-        self.rest = Rest::Keys(returned, None);
+
+        encoded.shrink_to_fit();
+        self.encoded = encoded.into();
+        self.rest = Rest::Keys(returned - encoded_keys, (encoded_keys > 0).then_some(last_encoded));
         Ok(())
     }
 
@@ -272,6 +288,11 @@ impl LongRange {
 
     /// Writes KeyValues until the piece has about `bytes`. Returns true if none are left.
     fn write_kvs(&mut self, context: &ReadContext<'_>, bytes: usize, piece: &mut Vec<u8>) -> Result<bool, Fault> {
+        if !self.encoded.is_empty() {
+            piece.extend_from_slice(&self.encoded.split_to(bytes.clamp(1, self.encoded.len())));
+            return Ok(self.encoded.is_empty() && matches!(self.rest, Rest::Keys(0, _)));
+        }
+
         let (mut left, last_key) = match &mut self.rest {
             Rest::Keys(left, last_key) => (*left, last_key.take()),
             Rest::Sorted(_) => {
@@ -362,9 +383,10 @@ fn sorted_max(context: &ReadContext<'_>, request: &RangeRequest, options: &Optio
     if options.limit == 0 { keys } else { keys.min(options.limit.saturating_add(1).saturating_mul(2)) }
 }
 
-/// The memory for the KeyValues that a sorted response keeps. With a limit, most of them would not be returned.
+/// The memory for the KeyValues that a response keeps. With a limit after sorting, most of them would not be returned.
 fn kept_bytes_max(context: &ReadContext<'_>, request: &RangeRequest, options: &Options) -> usize {
-    if !request.keys_only || options.target == SortTarget::Value || options.limits_after_sort() {
+    let is_cheap = options.by_key && options.at == context.revision;
+    if !request.keys_only || is_cheap || options.target == SortTarget::Value || options.limits_after_sort() {
         return 0;
     }
     sorted_max(context, request, options).saturating_mul(KEPT_BYTES_PER_KEY).min(KEPT_BYTES_MAX)

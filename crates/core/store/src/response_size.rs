@@ -21,7 +21,7 @@ use crate::view::View;
 const NUMBERS_BYTES: usize = 40;
 
 impl View {
-    /// The memory that [`View::long_range`] needs to sort a range by something other than the key, in bytes.
+    /// The memory that [`View::long_range`] needs for the keys that it sorts or keeps, in bytes.
     pub fn sorted_bytes(&self, request: &RangeRequest) -> usize {
         sorted_bytes(&self.context(), request)
     }

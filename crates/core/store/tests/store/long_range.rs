@@ -122,6 +122,28 @@ fn a_long_response_ignores_later_changes() {
     assert!(joined == expected, "later changes are not visible");
 }
 
+#[test]
+fn keys_of_an_old_revision_are_kept_up_to_a_bound_and_the_rest_is_found_again() {
+    let mut store = filled(&mut Rng::with_seed(14));
+    let write_all = |store: &mut _| {
+        apply_all(store, (0..20).map(|key| put(&format!("long/{key:0500}"), "value")).collect());
+    };
+    write_all(&mut store);
+    let revision = store.view().revision();
+    write_all(&mut store);
+
+    let view = store.view();
+    for sort_order in [1, 2] {
+        let request = pb::RangeRequest { keys_only: true, sort_order, ..range_request("long/", "long0", revision) };
+        let expected = view.range(&request).unwrap().encode(&HEADER);
+        let mut long = view.long_range(&request).unwrap();
+        assert!((1..expected.len() / 2).contains(&long.held_bytes()), "{} are kept", long.held_bytes());
+
+        let pieces: Vec<_> = std::iter::from_fn(|| long.next_piece(&HEADER, 700).unwrap()).collect();
+        assert!(pieces.concat() == expected, "in order {sort_order}");
+    }
+}
+
 /// A txn with this range in a nested branch.
 fn txn_with(range: pb::RangeRequest) -> pb::TxnRequest {
     let ask = |request| vec![pb::RequestOp { request: Some(request) }];
