@@ -7,7 +7,7 @@
 //! A start therefore has three steps:
 //!
 //! 1. [`LocalState::read`] reads the data directory.
-//! 2. The runtime asks the peers the [`questions`], and collects their answers in a [`Survey`].
+//! 2. The runtime asks the peers the [`questions()`], and collects their answers in a [`Survey`].
 //! 3. [`decide`] returns an [`Action`], a [`Wait`] or a [`Refusal`]. `cases.rs` has the table of all cases.
 //!
 //! The runtime carries the action out, and decides again until it has opened the data. A wait repeats the survey.
