@@ -196,7 +196,10 @@ mod with_etcd {
     #[tokio::test]
     async fn the_history_is_not_compacted_beside_a_member_of_etcd_even_if_that_is_down() {
         let programs = vec![our_program(), our_program(), testkit::etcd_3_7("etcd")];
-        let mut cluster = start("quota-mixed", programs, &[QUOTA]).await;
+        let mut cluster = Cluster::plan_of("quota-mixed", programs, &[QUOTA]);
+        // The file of etcd would otherwise reach the quota before that of the leader.
+        cluster.members[2].flags(&["--quota-backend-bytes=100000000"]);
+        cluster.start_all();
         cluster.make_leader(0).await;
         let client = cluster.members[0].client();
         compact_as_kubernetes(&client).await;

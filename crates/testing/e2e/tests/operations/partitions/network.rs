@@ -115,6 +115,9 @@ impl Five {
         five.start_all();
         five.make_leader(0).await;
         five.wait_for_membership().await;
+
+        // A member that is killed before it has recorded its own start serves no reads without a quorum.
+        five.wait_until_durable().await;
         five
     }
 
