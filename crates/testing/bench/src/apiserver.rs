@@ -6,7 +6,6 @@ mod connection;
 mod loads;
 mod server;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,11 +14,16 @@ use anyhow::{Context, Result};
 use crate::cluster::{Cluster, Shape};
 use crate::figure::{Side, quantile};
 use crate::load::on_this_thread;
-use crate::{machine, markdown};
+use crate::origin::Origin;
+use crate::{machine, markdown, pages};
 use loads::Lists;
 use server::ApiServer;
 
 const MEMBERS: usize = 3;
+
+/// One reader for each listed resource, and four.
+const FEW_READERS: usize = 5;
+const MANY_READERS: usize = 20;
 
 /// The writes of each kind whose latency is measured.
 const WRITES: usize = 300;
@@ -36,70 +40,102 @@ pub struct Settings {
     /// Further flags of the members.
     pub extra: Vec<String>,
     pub directory: PathBuf,
+    /// Whether the tables of the README and the manual are written.
+    pub writes_pages: bool,
 }
 
-/// Titles with their values, in the order of the table. Less is better.
-type Figures = Vec<(&'static str, f64)>;
+/// The figures of a round, in the order of [`measure`]. Less is better.
+const TITLES: [&str; 11] = [
+    "consistent lists in a row, one endpoint (ms)",
+    "the same with three endpoints (ms)",
+    "the same with 20 readers of five resources (ms)",
+    "create (ms)",
+    "update (ms)",
+    "from the start of an update to its watch event (ms)",
+    "start of the API server with all objects (s)",
+    "written to a member's disk for each write (kB)",
+    "processor time, five readers, one endpoint (% of a core)",
+    "the same with three endpoints (% of a core)",
+    "the same with 20 readers (% of a core)",
+];
 
-/// Runs all rounds, and prints the medians.
+/// The README has this many of them.
+const README_ROWS: usize = 8;
+
+type Figures = [f64; TITLES.len()];
+
+/// Runs all rounds, and prints the medians with their ranges.
 pub fn run(settings: &Settings) -> Result<bool> {
-    let mut titles = Vec::new();
-    let mut values = BTreeMap::<_, Vec<f64>>::new();
+    let origin = Origin::of(settings.programs.iter().map(|(side, program)| (*side, program.as_path())))?;
+    let mut rounds = Vec::new();
 
     for round in 1..=settings.rounds {
         for side in Side::in_round(round) {
             let Some((_, program)) = settings.programs.iter().find(|(of, _)| *of == side) else { continue };
             let figures = measure(settings, program).with_context(|| format!("measuring {}", program.display()))?;
-
-            titles = figures.iter().map(|(title, _)| *title).collect();
-            for (title, value) in figures {
-                values.entry((title, side == Side::Ours)).or_default().push(value);
-            }
+            rounds.push((side, figures));
         }
     }
 
-    let rows = titles.into_iter().map(|title| {
-        let [ours, etcd] = [true, false].map(|is_ours| quantile(values.get(&(title, is_ours))?, 0.5));
-        let ratio = ours.zip(etcd).map(|(ours, etcd)| etcd / ours);
-        let cell = |value: Option<f64>| value.map(|value| format!("{value:.1}")).unwrap_or_default();
-        (title, [ours, etcd, ratio].map(cell).to_vec())
-    });
-    print!("{}", markdown::table(&["Quorate", "etcd", "etcd / Quorate"], rows));
+    let page = format!("{}\n{}", table(&rounds, TITLES.len()), pages::source(&origin, settings.rounds));
+    print!("{page}");
+
+    if settings.writes_pages {
+        pages::write(pages::README, pages::API_SERVER, &table(&rounds, README_ROWS))?;
+        pages::write(pages::KUBERNETES, pages::API_SERVER, &page)?;
+    }
     Ok(true)
+}
+
+fn table(rounds: &[(Side, Figures)], rows: usize) -> String {
+    let rows = TITLES.into_iter().take(rows).enumerate().map(|(row, title)| {
+        let values = |side| rounds.iter().filter(|(of, _)| *of == side).map(|(_, figures)| figures[row]).collect();
+        let [ours, etcd]: [Vec<f64>; 2] = Side::BOTH.map(values);
+
+        let gain = quantile(&ours, 0.5).zip(quantile(&etcd, 0.5)).map(|(ours, etcd)| markdown::times(etcd / ours));
+        (title, vec![markdown::with_range(&ours, ""), markdown::with_range(&etcd, ""), gain.unwrap_or_default()])
+    });
+    markdown::table(&["Quorate", "etcd", "gain"], rows)
 }
 
 fn measure(settings: &Settings, program: &Path) -> Result<Figures> {
     let directory = settings.directory.join(format!("bench-{}-apiserver", std::process::id()));
     let cluster = Cluster::start(program, &Shape { members: MEMBERS, is_secured: false }, &directory, &settings.extra)?;
     let mut server = ApiServer::new(&settings.api_server, &directory)?;
-    let lists = |server: &ApiServer, lists| on_this_thread(loads::lists(server, lists, settings.measured));
-    let mut figures = Figures::new();
+    let in_a_row = |server: &ApiServer, readers| {
+        on_this_thread(loads::lists(server, Lists::in_a_row(readers), settings.measured)).map(|lists| lists.median_ms)
+    };
 
     server.start(&cluster, 1)?;
-    figures.push(("consistent lists in a row, one endpoint (ms)", lists(&server, Lists::in_a_row(1))?.median_ms));
-    figures.push(("processor time at a fixed rate, one endpoint (% of a core)", {
-        at_fixed_rate(&cluster, &server, settings.measured)?.cores * 100.0
-    }));
+    let one_endpoint_ms = in_a_row(&server, 1)?;
+    let one_endpoint = at_fixed_rate(&cluster, &server, FEW_READERS, settings.measured)?;
 
     server.start(&cluster, MEMBERS)?;
-    figures.push(("consistent lists in a row, three endpoints (ms)", lists(&server, Lists::in_a_row(1))?.median_ms));
-    figures.push(("the same with 20 readers of 5 resources (ms)", lists(&server, Lists::in_a_row(20))?.median_ms));
-    let costs = at_fixed_rate(&cluster, &server, settings.measured)?;
-    figures.push(("processor time at a fixed rate, three endpoints (% of a core)", costs.cores * 100.0));
-    figures.push(("written to a member's disk for each write (kB)", costs.bytes_per_write / 1e3));
-
+    let all_endpoints_ms = in_a_row(&server, 1)?;
+    let many_readers_ms = in_a_row(&server, MANY_READERS)?;
+    let all_endpoints = at_fixed_rate(&cluster, &server, FEW_READERS, settings.measured)?;
+    let many_readers = at_fixed_rate(&cluster, &server, MANY_READERS, settings.measured)?;
     let writes = on_this_thread(loads::writes(&server, WRITES))?;
-    figures.push(("create (ms)", writes.create_ms));
-    figures.push(("update (ms)", writes.update_ms));
-    figures.push(("from the start of an update to its watch event (ms)", writes.event_ms));
 
     server.stop();
     loads::multiply_objects(cluster.endpoint(0), settings.objects)?;
     cluster.settle();
-    figures.push(("start of the API server with many objects (s)", server.start(&cluster, MEMBERS)?.as_secs_f64()));
+    let start = server.start(&cluster, MEMBERS)?;
 
     cluster.check_alive()?;
-    Ok(figures)
+    Ok([
+        one_endpoint_ms,
+        all_endpoints_ms,
+        many_readers_ms,
+        writes.create_ms,
+        writes.update_ms,
+        writes.event_ms,
+        start.as_secs_f64(),
+        all_endpoints.bytes_per_write / 1e3,
+        one_endpoint.cores * 100.0,
+        all_endpoints.cores * 100.0,
+        many_readers.cores * 100.0,
+    ])
 }
 
 struct Costs {
@@ -108,7 +144,7 @@ struct Costs {
     bytes_per_write: f64,
 }
 
-fn at_fixed_rate(cluster: &Cluster, server: &ApiServer, measured: Duration) -> Result<Costs> {
+fn at_fixed_rate(cluster: &Cluster, server: &ApiServer, readers: usize, measured: Duration) -> Result<Costs> {
     let seconds = || {
         let own = server.pid().and_then(machine::process_seconds).context("the API server has exited")?;
         anyhow::Ok(own + cluster.process_seconds())
@@ -116,7 +152,7 @@ fn at_fixed_rate(cluster: &Cluster, server: &ApiServer, measured: Duration) -> R
     let seconds_before = seconds()?;
     let bytes_before = cluster.written_bytes();
 
-    let outcome = on_this_thread(loads::lists(server, Lists::AT_FIXED_RATE, measured))?;
+    let outcome = on_this_thread(loads::lists(server, Lists::at_fixed_rate(readers), measured))?;
 
     let bytes = (cluster.written_bytes() - bytes_before) as f64 / MEMBERS as f64;
     let cores = (seconds()? - seconds_before) / measured.as_secs_f64();

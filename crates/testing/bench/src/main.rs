@@ -211,7 +211,7 @@ fn command() -> Command {
                 .arg(objects("delay-ms", "Delay between members, in each direction"))
                 .arg(objects("clients", "Concurrent callers of --go-load [default: the load's]"))
                 .arg(objects("connections", "Connections of --go-load to each member [default: 1]"))
-                .arg(write.conflicts_with_all(["only", "percent", "delay-ms", "clients", "connections"]))
+                .arg(write.clone().conflicts_with_all(["only", "percent", "delay-ms", "clients", "connections"]))
                 .arg(dir.clone()),
         )
         .subcommand(
@@ -222,6 +222,7 @@ fn command() -> Command {
                 .args([file("real", "The original etcd program"), ours_only.clone(), with.clone(), dir.clone()])
                 .arg(count("rounds", "3", "How many times each program is measured"))
                 .arg(count("objects", "100000", "ConfigMaps with which the API server starts"))
+                .arg(write.requires("real").conflicts_with_all(["ours-only", "with", "objects"]))
                 .arg(seconds.clone().default_value("10")),
         )
         .subcommand(
@@ -415,6 +416,7 @@ fn run_apiserver(matches: &ArgMatches) -> Result<bool> {
         objects: number(matches, "objects"),
         extra: many(matches, "with"),
         directory: directory(matches)?,
+        writes_pages: matches.get_flag("write"),
     })
 }
 

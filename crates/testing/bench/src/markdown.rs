@@ -15,7 +15,7 @@ pub fn table(headings: &[&str], rows: impl Iterator<Item = (&'static str, Vec<St
 /// A table of figures, each with its ranges, its gain, and the gain in the CPU time that belongs to it.
 pub fn gains<'a>(lines: impl Iterator<Item = (&'a Line, Option<&'a Line>)>) -> String {
     let rows = lines.map(|(line, cpu)| {
-        let (ours, etcd) = (with_range(&line.ours_rounds, line.unit), with_range(&line.etcd_rounds, line.unit));
+        let [ours, etcd] = [&line.ours_rounds, &line.etcd_rounds].map(|it| with_range(it, unit_symbol(line.unit)));
         (line.name, vec![ours, etcd, gain(line), cpu.map(gain).unwrap_or_default()])
     });
     table(&["Quorate", "etcd", "gain", "CPU"], rows)
@@ -23,15 +23,16 @@ pub fn gains<'a>(lines: impl Iterator<Item = (&'a Line, Option<&'a Line>)>) -> S
 
 /// The cells of both programs, without ranges.
 pub fn medians(line: &Line) -> Vec<String> {
-    vec![with_range(line.ours.as_slice(), line.unit), with_range(line.etcd.as_slice(), line.unit)]
+    [line.ours, line.etcd].map(|median| with_range(median.as_slice(), unit_symbol(line.unit))).to_vec()
 }
 
-fn with_range(rounds: &[f64], unit: Unit) -> String {
+/// The median of the rounds with its unit, and their range.
+pub fn with_range(rounds: &[f64], unit: &str) -> String {
     let [Some(min), Some(median), Some(max)] = [0.0, 0.5, 1.0].map(|part| quantile(rounds, part).map(number)) else {
         return String::new();
     };
     let range = if rounds.len() > 1 { format!(" ({min}–{max})") } else { String::new() };
-    format!("{median} {}{range}", unit_symbol(unit))
+    format!("{median} {unit}{range}")
 }
 
 fn number(value: f64) -> String {
@@ -42,10 +43,13 @@ fn number(value: f64) -> String {
     format!("{value:.decimals$}")
 }
 
-/// How many times better Quorate is. A loss is bold.
 fn gain(line: &Line) -> String {
     let Some(ratio) = line.ratio.filter(|ratio| *ratio > 0.0) else { return String::new() };
-    let gain = if line.unit == Unit::PerSecond { ratio } else { 1.0 / ratio };
+    times(if line.unit == Unit::PerSecond { ratio } else { 1.0 / ratio })
+}
+
+/// How many times better Quorate is. A loss is bold.
+pub fn times(gain: f64) -> String {
     match gain {
         ..1.0 => format!("**{gain:.2}**"),
         1.0..2.0 => format!("{gain:.2}"),

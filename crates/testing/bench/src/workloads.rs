@@ -4,6 +4,7 @@
 //! mix methods. Its cost per request bounds the rate of small requests, so every row also has the servers' CPU time.
 //! The first wrong response ends a group.
 
+mod caches;
 mod history;
 mod million;
 mod objects;
@@ -15,4 +16,5 @@ use session::Group;
 pub use session::{compact, connect, drive};
 
 /// Every group, in the order in which they run.
-pub const GROUPS: [Group; 5] = [history::GROUP, resume::GROUP, objects::GROUP, objects::TXNS, million::GROUP];
+pub const GROUPS: [Group; 6] =
+    [history::GROUP, resume::GROUP, caches::GROUP, objects::GROUP, objects::TXNS, million::GROUP];

@@ -1,4 +1,4 @@
-//! Short runs of `bench kubernetes` with Quorate and the real etcd. They check the benchmark, not the speed.
+//! Short runs of the benchmarks for Kubernetes, with Quorate and the real etcd. They check the benchmark, not the speed.
 
 use std::process::Command;
 
@@ -21,5 +21,23 @@ fn the_model_runs_on_both_programs() {
         assert_eq!(rates.len(), 2, "{report}");
         assert!(rates.iter().all(|rate| (0.5..1.5).contains(&(rate / expected))), "{report}");
     }
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "the data is removed");
+}
+
+#[test]
+fn the_api_server_runs_on_both_programs() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut bench = Command::new(env!("CARGO_BIN_EXE_bench"));
+    bench.args(["apiserver", "--rounds=1", "--seconds=1", "--objects=1000", "--dir"]).arg(directory.path());
+    bench.arg("--ours").arg(testkit::our_program()).arg("--real").arg(testkit::etcd_3_7("etcd"));
+    bench.arg("--api-server").arg(testkit::project_root().join(".cache/kubernetes/bin/kube-apiserver"));
+
+    let output = bench.output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+
+    let figures =
+        |row: &str| row.split('|').filter_map(|cell| cell.trim_matches([' ', '*']).parse::<f64>().ok()).count();
+    assert_eq!(report.lines().filter(|row| figures(row) == 3).count(), 11, "{report}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "the data is removed");
 }

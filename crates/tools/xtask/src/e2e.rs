@@ -49,6 +49,7 @@ fn basic_command() -> Result<Command> {
 /// Comparisons and mixed clusters with the real etcd.
 pub fn with_etcd() -> Result<()> {
     real_etcd::both()?;
+    tools::kubernetes()?;
     module(WITH_ETCD)?;
     run(command(Profile::Optimised, &[BENCH.to_owned()], &[])?, 1)
 }

@@ -35,7 +35,9 @@ pub struct Lists {
 
 impl Lists {
     /// A rate that every store sustains, because the API server requests progress ten times a second.
-    pub const AT_FIXED_RATE: Lists = Lists { readers: LISTED.len(), interval: Duration::from_millis(125) };
+    pub fn at_fixed_rate(readers: usize) -> Lists {
+        Lists { readers, interval: Duration::from_millis(125) }
+    }
 
     pub fn in_a_row(readers: usize) -> Lists {
         Lists { readers, interval: Duration::ZERO }

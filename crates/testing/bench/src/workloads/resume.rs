@@ -48,7 +48,7 @@ async fn run(session: &mut Session<'_>) -> Result<()> {
 }
 
 /// Spreads the watchers over the streams, and the streams over new connections to the leader.
-async fn resume(
+pub(super) async fn resume(
     session: &mut Session<'_>,
     row: &'static str,
     dataset: &Dataset,
