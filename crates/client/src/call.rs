@@ -131,7 +131,6 @@ forward! { Client, &Self;
     async fn authenticate(name: &str, password: &str) -> Result<pb::AuthenticateResponse>;
 
     async fn usage(request: quoratepb::UsageRequest) -> Result<quoratepb::UsageResponse>;
-    async fn survey(request: quoratepb::SurveyRequest) -> Result<quoratepb::SurveyResponse>;
     async fn activity(request: quoratepb::ActivityRequest) -> Result<quoratepb::ActivityResponse>;
 
     async fn metrics() -> Result<String>;
@@ -140,6 +139,13 @@ forward! { Client, &Self;
 }
 
 impl Client {
+    /// See [`quorate_client::Client::survey`].
+    pub async fn survey(&self, request: quoratepb::SurveyRequest) -> Result<quoratepb::SurveyResponse> {
+        let quoratepb::SurveyRequest { local, cursor, name, password } = request;
+        let request = new::quoratepb::SurveyRequest { local, cursor, name, password, ..Default::default() };
+        self.0.survey(request).await.map(Into::into).map_err(Into::into)
+    }
+
     /// Tells a member how recent a continuous backup is, for `etcdctl doctor --production`.
     pub async fn report_backup(
         &self,

@@ -28,6 +28,28 @@ pub struct ReportBackupRequest {
     pub age_seconds: u64,
 }
 
+/// See [`quorate_client::quoratepb::SurveyRequest`].
+#[derive(Clone, PartialEq, Eq, Hash, Message)]
+pub struct SurveyRequest {
+    #[prost(bool, tag = "1")]
+    pub local: bool,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub cursor: Bytes,
+    #[prost(string, tag = "3")]
+    pub name: String,
+    #[prost(string, tag = "4")]
+    pub password: String,
+}
+
+/// See [`quorate_client::quoratepb::PeerRequest`].
+#[derive(Clone, PartialEq, Eq, Hash, Message)]
+pub struct PeerRequest {
+    #[prost(message, optional, tag = "1")]
+    pub activity: Option<ActivityRequest>,
+    #[prost(string, tag = "2")]
+    pub user: String,
+}
+
 /// See [`quorate_client::quoratepb::SurveyResponse`].
 #[derive(Clone, PartialEq, Message)]
 pub struct SurveyResponse {

@@ -13,7 +13,7 @@ use cmdline::fail::{Exit, Failure, Result};
 use futures_util::future::{join_all, select_ok};
 use inspect::words::list;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, SurveyRequest};
+use proto::quoratepb::{Diagnosis, EventList, Finding, MemberSurvey, SurveyRequest};
 use quorate_client::{Client, Credentials, Trouble};
 use syntax::shell_word;
 
@@ -82,6 +82,22 @@ impl Surveyor {
     /// Also sends the credentials to the URLs that the members advertise.
     pub fn trusting_members(self) -> Surveyor {
         Surveyor { trusts_members: true, ..self }
+    }
+
+    /// Also asks for the events of this many seconds.
+    pub fn with_events(mut self, seconds: u32) -> Surveyor {
+        self.request.event_seconds = seconds;
+        self
+    }
+
+    /// At most one step: the events of the latest survey. If a record is missing, a member may reach more of its peers.
+    pub async fn events(&self) -> EventList {
+        let direct = inspect::events(&self.members, self.request.event_seconds);
+        let relay = self.quorate().filter(|client| self.is_trusted(&client.endpoints()[0]));
+        let Some(relay) = relay.filter(|_| !direct.missing.is_empty()) else { return direct };
+
+        let relayed = relay.survey(SurveyRequest { local: false, ..self.request.clone() }).await;
+        relayed.ok().and_then(|it| it.events).filter(|it| it.missing.len() < direct.missing.len()).unwrap_or(direct)
     }
 
     fn is_trusted(&self, url: &str) -> bool {
@@ -254,7 +270,7 @@ impl Surveyor {
     }
 
     async fn probe(&self, client: Client) -> std::result::Result<(Client, Answer), Silence> {
-        let anonymous = SurveyRequest { local: true, ..SurveyRequest::default() };
+        let anonymous = SurveyRequest { name: String::new(), password: String::new(), ..self.request.clone() };
         let request = if self.is_trusted(&client.endpoints()[0]) { &self.request } else { &anonymous };
         let answer = probe(&client, request, self.timeout).await?;
         Ok((client, answer))

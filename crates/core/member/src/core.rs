@@ -42,7 +42,7 @@ pub use outputs::{Apply, InvalidMessage, Outputs};
 pub use proposals::Proposal;
 pub use rejection::Rejection;
 pub use rollback::Rollback;
-pub use status::{DoubtTime, Stall, Status, Transfer, TransferReason};
+pub use status::{DoubtTime, ReceivedTransfer, Stall, Status, Transfer, TransferReason};
 
 /// The ticks, including the current one, in which a new leader is expected to announce that it binds proposals to their
 /// term.
@@ -429,6 +429,7 @@ impl Core {
     /// Returns the current status.
     pub fn status(&self) -> Status {
         let id = self.raft.id();
+        let [log_wait, store_wait] = self.health.waits();
         Status {
             id,
             leader: self.raft.leader_id(),
@@ -445,8 +446,13 @@ impl Core {
             held_bytes: self.proposals.waiting_bytes(),
             is_lagging: self.health.is_lagging(),
             stall: self.health.stall,
+            log_wait,
+            store_wait,
             silent_peers: self.health.silent_peers(&self.raft),
+            late_peers: self.health.late_peers(&self.raft),
+            down_peers: self.exits.down_peers(),
             transfer: self.health.transfer,
+            received_transfer: self.health.received_transfer,
             lease_extension: self.leases.extension,
             doubt: self.raft.doubt(),
             doubt_time: self.doubt_time(),

@@ -80,6 +80,12 @@ pub struct SurveyRequest {
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub password: ::prost::alloc::string::String,
+    /// Asks for the events of this many seconds, and lets the diagnosis find a cause that repeats in them.
+    #[prost(uint32, tag = "5")]
+    pub event_seconds: u32,
+    /// Asks for the samples of this many seconds. Members keep those of a day.
+    #[prost(uint32, tag = "6")]
+    pub sample_seconds: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SurveyResponse {
@@ -103,6 +109,13 @@ pub struct SurveyResponse {
     /// Its cluster token, if a restore has chosen that. It then names the state that was restored.
     #[prost(string, tag = "7")]
     pub restore_token: ::prost::alloc::string::String,
+    /// These two are merged from the records of all members. They are absent if the request was `local`, and the
+    /// observation has the member's own record instead.
+    #[prost(message, optional, tag = "8")]
+    pub events: ::core::option::Option<EventList>,
+    /// Oldest first. Rates are summed over the members. Durations and sizes are the largest.
+    #[prost(message, repeated, tag = "9")]
+    pub samples: ::prost::alloc::vec::Vec<Sample>,
 }
 /// What is known about one member.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -331,6 +344,232 @@ pub struct Observation {
     /// The namespace of its pod, if that is from the Helm chart. Otherwise empty.
     #[prost(string, tag = "53")]
     pub chart_namespace: ::prost::alloc::string::String,
+    /// Absent unless it was asked for, for etcd, and for older versions of Quorate.
+    #[prost(message, optional, tag = "54")]
+    pub record: ::core::option::Option<Record>,
+}
+/// What a member remembers. Times are by its own clock.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Record {
+    /// Oldest first. They may begin before the requested time, because a cause lies before its effect.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<RecordedEvent>,
+    #[prost(message, repeated, tag = "2")]
+    pub samples: ::prost::alloc::vec::Vec<Sample>,
+    /// Its election timeout in seconds.
+    #[prost(double, tag = "3")]
+    pub election_timeout: f64,
+}
+/// Something that a member has done or seen. It has no key, value or secret.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordedEvent {
+    /// In seconds since 1970.
+    #[prost(double, tag = "1")]
+    pub time: f64,
+    #[prost(enumeration = "recorded_event::Kind", tag = "2")]
+    pub kind: i32,
+    /// The id that the member had, and its term.
+    #[prost(uint64, tag = "3")]
+    pub member: u64,
+    #[prost(uint64, tag = "4")]
+    pub term: u64,
+    /// The kind gives these their meaning.
+    #[prost(uint64, repeated, tag = "5")]
+    pub peers: ::prost::alloc::vec::Vec<u64>,
+    #[prost(double, tag = "6")]
+    pub seconds: f64,
+    #[prost(string, tag = "7")]
+    pub detail: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `RecordedEvent`.
+pub mod recorded_event {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Unknown = 0,
+        /// `detail` is the version.
+        Started = 1,
+        /// The same, after a run that has recorded neither STOPPED nor HALTED.
+        StartedAfterCrash = 2,
+        /// An orderly stop has begun.
+        Stopped = 3,
+        /// `detail` is the kind of the fault.
+        Halted = 4,
+        /// The process has not run for `seconds` before this.
+        Paused = 5,
+        /// The peer is the leader of the term. It may be the member itself.
+        LeaderKnown = 6,
+        /// The member no longer follows the peer, whose connections were closed and refused.
+        LeaderDown = 7,
+        /// The same, because the election timeout has passed.
+        LeaderSilent = 8,
+        /// The same, because a later term has begun.
+        LeaderSuperseded = 9,
+        /// The member no longer leads, because no quorum has answered. The peers are those that were silent.
+        QuorumLost = 10,
+        /// The member no longer leads, because a later term has begun. The peers are those that were silent.
+        Deposed = 11,
+        /// The member has begun to hand over to the peer. `detail` is the reason, and `seconds` the delay of a slow disk.
+        HandoverBegun = 12,
+        /// The member campaigns because the peer has told it to. The rest is as above, or empty if the peer gave no reason.
+        HandoverReceived = 13,
+        /// `detail` is the error of the link to the peer.
+        PeerLost = 14,
+        PeerBack = 15,
+        /// The write-ahead log or the store has made no progress for `seconds`.
+        SlowLog = 16,
+        SlowStore = 17,
+        DiskFull = 18,
+        DiskFreed = 19,
+        /// `detail` has the peer's URLs, or for a removal its name.
+        MemberAdded = 20,
+        MemberUpdated = 21,
+        MemberPromoted = 22,
+        MemberRemoved = 23,
+        /// `detail` is the alarm of the peer.
+        AlarmRaised = 24,
+        AlarmCleared = 25,
+        /// `detail` is the kind of the repair.
+        Repaired = 26,
+        /// `detail` is the failure.
+        BackupFailed = 27,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unknown => "UNKNOWN",
+                Self::Started => "STARTED",
+                Self::StartedAfterCrash => "STARTED_AFTER_CRASH",
+                Self::Stopped => "STOPPED",
+                Self::Halted => "HALTED",
+                Self::Paused => "PAUSED",
+                Self::LeaderKnown => "LEADER_KNOWN",
+                Self::LeaderDown => "LEADER_DOWN",
+                Self::LeaderSilent => "LEADER_SILENT",
+                Self::LeaderSuperseded => "LEADER_SUPERSEDED",
+                Self::QuorumLost => "QUORUM_LOST",
+                Self::Deposed => "DEPOSED",
+                Self::HandoverBegun => "HANDOVER_BEGUN",
+                Self::HandoverReceived => "HANDOVER_RECEIVED",
+                Self::PeerLost => "PEER_LOST",
+                Self::PeerBack => "PEER_BACK",
+                Self::SlowLog => "SLOW_LOG",
+                Self::SlowStore => "SLOW_STORE",
+                Self::DiskFull => "DISK_FULL",
+                Self::DiskFreed => "DISK_FREED",
+                Self::MemberAdded => "MEMBER_ADDED",
+                Self::MemberUpdated => "MEMBER_UPDATED",
+                Self::MemberPromoted => "MEMBER_PROMOTED",
+                Self::MemberRemoved => "MEMBER_REMOVED",
+                Self::AlarmRaised => "ALARM_RAISED",
+                Self::AlarmCleared => "ALARM_CLEARED",
+                Self::Repaired => "REPAIRED",
+                Self::BackupFailed => "BACKUP_FAILED",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "UNKNOWN" => Some(Self::Unknown),
+                "STARTED" => Some(Self::Started),
+                "STARTED_AFTER_CRASH" => Some(Self::StartedAfterCrash),
+                "STOPPED" => Some(Self::Stopped),
+                "HALTED" => Some(Self::Halted),
+                "PAUSED" => Some(Self::Paused),
+                "LEADER_KNOWN" => Some(Self::LeaderKnown),
+                "LEADER_DOWN" => Some(Self::LeaderDown),
+                "LEADER_SILENT" => Some(Self::LeaderSilent),
+                "LEADER_SUPERSEDED" => Some(Self::LeaderSuperseded),
+                "QUORUM_LOST" => Some(Self::QuorumLost),
+                "DEPOSED" => Some(Self::Deposed),
+                "HANDOVER_BEGUN" => Some(Self::HandoverBegun),
+                "HANDOVER_RECEIVED" => Some(Self::HandoverReceived),
+                "PEER_LOST" => Some(Self::PeerLost),
+                "PEER_BACK" => Some(Self::PeerBack),
+                "SLOW_LOG" => Some(Self::SlowLog),
+                "SLOW_STORE" => Some(Self::SlowStore),
+                "DISK_FULL" => Some(Self::DiskFull),
+                "DISK_FREED" => Some(Self::DiskFreed),
+                "MEMBER_ADDED" => Some(Self::MemberAdded),
+                "MEMBER_UPDATED" => Some(Self::MemberUpdated),
+                "MEMBER_PROMOTED" => Some(Self::MemberPromoted),
+                "MEMBER_REMOVED" => Some(Self::MemberRemoved),
+                "ALARM_RAISED" => Some(Self::AlarmRaised),
+                "ALARM_CLEARED" => Some(Self::AlarmCleared),
+                "REPAIRED" => Some(Self::Repaired),
+                "BACKUP_FAILED" => Some(Self::BackupFailed),
+                _ => None,
+            }
+        }
+    }
+}
+/// What has happened in a cluster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EventList {
+    /// Oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    /// The names of the members that did not answer, or keep no record.
+    #[prost(string, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// One line of `etcdctl events`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Event {
+    /// In seconds since 1970, by the observer's clock.
+    #[prost(double, tag = "1")]
+    pub time: f64,
+    /// A stable identifier, such as `leader-changed` or `paused`.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(enumeration = "finding::Severity", tag = "3")]
+    pub severity: i32,
+    /// The name of the member that it is about. For a change of leader, that is the one that has led before.
+    #[prost(string, tag = "4")]
+    pub member: ::prost::alloc::string::String,
+    /// One sentence without a full stop.
+    #[prost(string, tag = "5")]
+    pub summary: ::prost::alloc::string::String,
+    /// The rest is set only for a change or a loss of the leader. The cause is a stable identifier, such as `slow-log`.
+    #[prost(string, tag = "6")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub evidence: ::prost::alloc::string::String,
+    /// The new leader and its term.
+    #[prost(string, tag = "8")]
+    pub leader: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "9")]
+    pub term: u64,
+}
+/// The figures of the console in a span of time.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Sample {
+    /// Its end, in seconds since 1970, and its length.
+    #[prost(double, tag = "1")]
+    pub time: f64,
+    #[prost(double, tag = "2")]
+    pub seconds: f64,
+    /// The means are not set.
+    #[prost(message, optional, tag = "3")]
+    pub rates: ::core::option::Option<Rates>,
+    #[prost(uint64, tag = "4")]
+    pub size_bytes: u64,
+    #[prost(uint64, tag = "5")]
+    pub size_in_use_bytes: u64,
 }
 /// The latest compaction that a member has proposed because the history of Kubernetes had filled the quota.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
@@ -899,4 +1138,9 @@ pub struct PeerRequest {
     /// The user who requested the activity.
     #[prost(string, tag = "2")]
     pub user: ::prost::alloc::string::String,
+    /// As in a SurveyRequest.
+    #[prost(uint32, tag = "3")]
+    pub event_seconds: u32,
+    #[prost(uint32, tag = "4")]
+    pub sample_seconds: u32,
 }

@@ -11,6 +11,7 @@ mod identities;
 mod kinds;
 mod machines;
 mod production;
+mod recurring;
 mod repairs;
 mod space;
 mod successors;
@@ -24,6 +25,7 @@ pub use identities::{BORING_CLIENTS, identities_of, replaces, used_certificates}
 pub use machines::CERTIFICATE_WARNING_SECONDS;
 pub use production::production;
 use proto::quoratepb::Finding;
+pub use recurring::REPEATS_SECONDS;
 
 /// Applies every rule.
 pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
@@ -43,6 +45,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         availability::stalled_members,
         availability::leader_changes,
         availability::failed_leaders,
+        recurring::causes,
         divergence::keys,
         space::alarms,
         space::quota,

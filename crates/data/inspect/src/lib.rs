@@ -1,7 +1,8 @@
-//! The analysis behind `etcdctl doctor`, `du` and `top`, and behind the console.
+//! The analysis behind `etcdctl doctor`, `events`, `du` and `top`, and behind the console.
 //!
 //! ```text
 //!   metrics of etcd or Quorate ─▶ observe ─▶ one Observation per member ─▶ diagnose ─▶ states, rates, findings
+//!   the records in those observations ─▶ events, samples
 //!   keys in order ─▶ Usage ─▶ sizes by prefix
 //! ```
 //!
@@ -9,20 +10,23 @@
 //! never do I/O or read a clock.
 
 mod diagnosis;
+mod events;
 mod findings;
 mod histogram;
 mod histories;
 mod metrics;
 mod rates;
+pub mod samples;
 mod usage;
 pub mod words;
 
 use std::time::SystemTime;
 
 pub use diagnosis::{diagnose, diagnose_at, members_of};
+pub use events::events;
 pub use findings::{
-    BORING_CLIENTS, CERTIFICATE_WARNING_SECONDS, RETAIN_SECONDS_MIN, client_tls_advice, identities_of, production,
-    rejection, replaces, tls_error, used_certificates,
+    BORING_CLIENTS, CERTIFICATE_WARNING_SECONDS, REPEATS_SECONDS, RETAIN_SECONDS_MIN, client_tls_advice, identities_of,
+    production, rejection, replaces, tls_error, used_certificates,
 };
 pub use histories::{are_apart, judged};
 pub use metrics::{measure_clock, observe};

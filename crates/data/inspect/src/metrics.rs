@@ -41,6 +41,12 @@ pub fn measure_clock(observation: &mut Observation, time: Option<f64>, [sent, re
     }
 }
 
+/// What to add to a time of the member to get the observer's. It is 0 unless the clocks clearly differ.
+pub(crate) fn clock_correction(observation: &Observation) -> f64 {
+    let is_clear = observation.clock_offset.abs() > 2.0 * observation.clock_error;
+    if is_clear { -observation.clock_offset } else { 0.0 }
+}
+
 fn read_status(observation: &mut Observation, status: &StatusResponse) {
     let header = status.header.unwrap_or_default();
     observation.id = header.member_id;

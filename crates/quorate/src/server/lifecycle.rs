@@ -16,6 +16,7 @@ use config::{Config, Discovery, InitialCluster};
 use disk::OsDisk;
 use futures_util::future::{FusedFuture, FutureExt};
 use net::{Edge, TlsAcceptor};
+use node::events::{Event, Kind};
 use node::{Handle, OnHalt, Running, tasks};
 use os::threads::{self, guarded};
 use std::pin::pin;
@@ -211,6 +212,7 @@ async fn run_member(
     let ready = || {
         if !handle.is_stopping() {
             spawn(tasks::forget_removal(disk.clone()));
+            spawn(tasks::record_cluster_events(handle.clone()));
             host.ready();
             state.send_modify(|state| state.is_ready = true);
         }
@@ -250,6 +252,7 @@ async fn run_member(
     };
 
     lifecycle_log::closing(config, "closing etcd server");
+    handle.events().add(Event::new(Kind::Stopped));
     if let Some(Archiver { stop, task }) = archiver {
         if how == Stop::Gracefully && stop.send(()).is_ok() {
             drop(task.await);

@@ -2,6 +2,7 @@
 
 use locks::{Mutex, MutexGuard};
 use node::Handle;
+use node::events::{Event, Kind};
 use proto::quoratepb::{Archiver, Backups, ReportBackupRequest};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -16,6 +17,8 @@ struct Known {
     own: Archiver,
     reported: Option<(Instant, String)>,
     retain_seconds: Option<(Instant, u64)>,
+    /// When any archiver has last failed.
+    failed: Option<Instant>,
 }
 
 fn locked(handle: &Handle) -> MutexGuard<'_, Known> {
@@ -41,6 +44,7 @@ pub(crate) fn archiver(handle: &Handle) -> Archiver {
 /// Records that this member can run an archiver, and why that cannot archive. `failure` is empty if it can.
 pub fn set_archiver(handle: &Handle, failure: &str) {
     let mut known = locked(handle);
+    record_failure(handle, &mut known, failure);
     (known.own.is_configured, known.own.failure) = (true, shortened(failure));
 }
 
@@ -62,6 +66,7 @@ pub(crate) fn record_snapshot(handle: &Handle) {
 /// The report has an age and no time, because the archiver's clock may differ.
 pub(crate) fn record_report(handle: &Handle, report: &ReportBackupRequest) {
     let (mut known, now) = (locked(handle), inspect::seconds(SystemTime::now()));
+    record_failure(handle, &mut known, &report.failure);
     known.backups.report_time = now;
     known.retain_seconds = Some((Instant::now(), report.retain_seconds));
     if report.is_restorable {
@@ -69,6 +74,18 @@ pub(crate) fn record_report(handle: &Handle, report: &ReportBackupRequest) {
     }
     if !report.failure.is_empty() {
         known.reported = Some((Instant::now(), shortened(&report.failure)));
+    }
+}
+
+/// Adds an event if `failure` is not empty, unless it continues an earlier one.
+fn record_failure(handle: &Handle, known: &mut Known, failure: &str) {
+    if failure.is_empty() {
+        return;
+    }
+
+    let previous = known.failed.replace(Instant::now());
+    if known.own.failure.is_empty() && previous.is_none_or(|at| at.elapsed() >= REPORT_LIFETIME) {
+        handle.events().add(Event::new(Kind::BackupFailed).with_detail(failure));
     }
 }
 

@@ -25,7 +25,7 @@ pub fn watch_client_certificates(handle: Handle) -> BoxFuture<'static, ()> {
             if clients.iter().any(|it| is_ending(it) && !it.is_open) {
                 clients = identities::clients(
                     &handle,
-                    &inspect::used_certificates(&inspection::survey(&handle, false).await),
+                    &inspect::used_certificates(&inspection::survey(&handle, false, &Default::default()).await),
                 );
             }
             warned.retain(|_, time| time.elapsed() < WARNING_INTERVAL);

@@ -198,7 +198,7 @@ fn is_full(handle: &Handle) -> bool {
 /// reported to one that has just stopped answering.
 async fn awaited_archiver(handle: &Handle, moment: Instant) -> Option<Obstacle> {
     let waited = moment.elapsed();
-    let members = inspection::survey(handle, false).await;
+    let members = inspection::survey(handle, false, &Default::default()).await;
     let archivers: Vec<_> = members.iter().filter_map(|it| Archiver::of(it.observation.as_ref()?)).collect();
 
     if archivers.iter().any(|it| it.age_seconds + AGE_ERROR_SECONDS <= waited.as_secs_f64()) {

@@ -22,3 +22,17 @@ pub enum Halt {
     #[error("thread '{0}' of this member panicked")]
     Panic(String),
 }
+
+impl Halt {
+    /// The reason as a clause for the record of events. The message is not fit for that, because it may quote data.
+    pub(crate) fn reason(&self) -> &'static str {
+        match self {
+            Halt::Fault { fault } if fault.is_damage() => "its data is damaged",
+            Halt::Fault { fault } if fault.disk_error().is_some() => "a disk operation failed",
+            Halt::Fault { fault: Fault::RolledBack { .. } } => "it lacks entries that it has acknowledged",
+            Halt::Fault { .. } => "it cannot apply an entry",
+            Halt::FilesLost(_) => "another program deleted or replaced its files",
+            Halt::Panic(_) => "a thread panicked",
+        }
+    }
+}

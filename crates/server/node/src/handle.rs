@@ -24,6 +24,7 @@ pub use members::NewRole;
 pub use proposals::{Origin, Response};
 pub use retry_buffer::RetryBuffer;
 
+use crate::events::Recorder;
 use crate::metrics;
 use crate::run::fail::Fatal;
 use crate::run::hub_loop::WatchStream;
@@ -57,7 +58,7 @@ use tokio::sync::watch;
 const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of types for [`Handle::extension`].
-const EXTENSIONS_MAX: usize = 8;
+const EXTENSIONS_MAX: usize = 12;
 
 /// An immutable snapshot of this member's store.
 pub type View = store::View;
@@ -69,6 +70,7 @@ pub struct Handle(Arc<Parts>);
 /// The state behind a handle. Most of it is shared with the member's threads.
 pub struct Parts {
     pub settings: Settings,
+    pub events: Arc<Recorder>,
     pub inbox: Arc<Inbox>,
     pub waiters: Arc<AllWaiters>,
     pub view: Arc<ArcSwap<View>>,
@@ -151,6 +153,11 @@ impl Handle {
     /// The member's settings.
     pub fn settings(&self) -> &Settings {
         &self.0.settings
+    }
+
+    /// The record of what this member has done and seen.
+    pub fn events(&self) -> &Recorder {
+        &self.0.events
     }
 
     /// This member's value of type `T`, created at its first use. Front ends keep their state here, because all members

@@ -1,7 +1,7 @@
 //! A running member: the threads around the crate `member`, and the [`Handle`] through which front ends use them.
 //!
 //! ```text
-//!   start ─▶ tasks ─▶ handle ─▶ run ─▶ metrics
+//!   start ─▶ tasks ─▶ handle ─▶ run ─▶ metrics, events
 //! ```
 //!
 //! This crate serves no client and reads no flag. All decisions about keys are left to the crate `store`.
@@ -9,6 +9,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod access;
+pub mod events;
 mod halt;
 mod handle;
 mod kept;

@@ -90,7 +90,7 @@ impl Repairs {
     }
 
     /// All repairs, oldest first.
-    pub(crate) fn list(&self) -> Vec<Repair> {
+    pub fn list(&self) -> Vec<Repair> {
         self.0.lock().clone()
     }
 

@@ -51,7 +51,9 @@ pub struct Running {
     /// Dropping these stops the links and appends threads.
     _links_stop: [oneshot::Sender<()>; 2],
     _file_check_stop: std::sync::mpsc::Sender<()>,
+    _monitor_stop: std::sync::mpsc::Sender<()>,
     _disk_stop: BackgroundGuard,
+    _events: crate::events::Writer,
     writers: watch::Sender<()>,
     fatal: Fatal,
 }
@@ -93,6 +95,7 @@ pub fn start(disk: OsDisk, opened: Opened, options: Options, runtime: &tokio::ru
     let (links, links_stop) = start_runtime("links")?;
     let (appends, appends_stop) = start_runtime("appends")?;
 
+    let events = wiring.start_events()?;
     let file_check_stop = wiring.start_file_check()?;
     let disk_stop = wiring.start_disk()?;
     let keeper = wiring.start_keeper(store.view())?;
@@ -108,6 +111,9 @@ pub fn start(disk: OsDisk, opened: Opened, options: Options, runtime: &tokio::ru
     wiring.start_core(core, &queues, handle.peers().clone())?;
     links.spawn(guarded(crate::tasks::chain::drive(handle.clone(), queues.store)));
     links.spawn(guarded(crate::tasks::write_window::maintain(handle.clone(), queues.log, wiring.waiters.clone())));
+    let (monitor_stop, stopped) = std::sync::mpsc::channel();
+    let monitored = handle.clone();
+    threads::spawn("monitor", move || crate::tasks::monitor::drive(&monitored, &stopped))?;
     guard.is_complete = true;
     Ok(Running {
         handle,
@@ -122,7 +128,9 @@ pub fn start(disk: OsDisk, opened: Opened, options: Options, runtime: &tokio::ru
         stopping: wiring.stopping,
         _links_stop: [links_stop, appends_stop],
         _file_check_stop: file_check_stop,
+        _monitor_stop: monitor_stop,
         _disk_stop: disk_stop,
+        _events: events,
         writers: wiring.writers,
         fatal: wiring.fatal,
     })

@@ -2,6 +2,7 @@
 
 pub(crate) mod chain;
 mod cluster;
+mod cluster_events;
 mod cluster_version;
 mod compactor;
 mod history;
@@ -10,6 +11,7 @@ mod initial_auth;
 mod leaderless;
 mod markers;
 mod member_lists;
+pub(crate) mod monitor;
 mod old_etcd;
 mod possible_loss;
 mod replacements;
@@ -21,6 +23,7 @@ pub use cluster::{
     await_missing_quorum, await_promotion, await_version, awaits_promotion, complete_first_start, create_initial_links,
     follow_roster, forget_removal, publish, removed,
 };
+pub use cluster_events::record_cluster_events;
 pub use cluster_version::maintain_version;
 pub use compactor::{Retention, auto_compact};
 pub use history::confirm_history;

@@ -53,7 +53,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     format.require_text_or_json()?;
     let progress = Progress::new("asking the members");
     let started = Instant::now();
-    let mut surveyor = begin(&session).await?;
+    let mut surveyor = begin(&session).await?.with_events(inspect::REPEATS_SECONDS);
     tokio::join!(surveyor.survey(), tokio::time::sleep(INTERVAL));
     let mut diagnosis = surveyor.survey().await;
     for _ in 0..REPEATS_MAX {

@@ -21,6 +21,7 @@ pub mod downgrade;
 mod du;
 pub mod elect;
 pub mod endpoint;
+mod events;
 pub mod get;
 mod history;
 pub mod lease;
@@ -93,6 +94,7 @@ const GROUPS: &[Group] = &[
         title: "Inspection commands",
         commands: &[
             doctor::COMMAND,
+            events::COMMAND,
             top::COMMAND,
             du::COMMAND,
             history::COMMAND,
@@ -191,6 +193,7 @@ async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> 
         ["snapshot", "restore"] => snapshot::legacy::restore(matches),
         ["archive", "run"] => archive::run(matches).await,
         ["doctor"] => doctor::run(matches).await,
+        ["events"] => events::run(matches).await,
         ["top"] => top::run(matches).await,
         ["du"] => du::run(matches).await,
         ["history"] => history::run(matches).await,

@@ -57,6 +57,10 @@ impl Exits {
         self.outages.contains_key(&id)
     }
 
+    pub fn down_peers(&self) -> Vec<MemberId> {
+        self.outages.keys().copied().collect()
+    }
+
     pub fn down(&mut self, raft: &mut Raft, id: MemberId, voters: &[MemberId], now: u64, config: &Config) {
         let outage = self.outages.entry(id).or_insert(Outage { since: now, last: now });
         outage.last = now;

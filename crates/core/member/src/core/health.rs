@@ -9,7 +9,7 @@ mod peer;
 mod signal;
 
 use super::config::Config;
-use super::status::{Stall, Transfer, TransferReason};
+use super::status::{ReceivedTransfer, Stall, Transfer, TransferReason};
 use crate::ids::{Index, MemberId, Term};
 use crate::keeper::clock::Pace;
 use gauge::{Gauge, Peak, Scale, Ticks, is_better, of_quorum};
@@ -74,6 +74,7 @@ pub(super) struct Health {
     transferred_at: Ticks,
 
     pub transfer: Option<Transfer>,
+    pub received_transfer: Option<ReceivedTransfer>,
     pub stall: Option<Stall>,
     pub pace: Pace,
 }
@@ -105,6 +106,7 @@ impl Health {
             handover: Handover::default(),
             transferred_at: 0,
             transfer: None,
+            received_transfer: None,
             stall: None,
             pace: Pace::Full,
         }
@@ -143,13 +145,27 @@ impl Health {
         self.log.delay().max(self.store.delay()).max(self.left_behind) >= self.scale.noticeable
     }
 
+    /// The times for which Log and Store have made no progress, or 0 for one that is not slow.
+    pub fn waits(&self) -> [Ticks; 2] {
+        [self.log, self.store].map(|gauge| if gauge.stalled >= self.scale.slow { gauge.stalled } else { 0 })
+    }
+
     /// The members that have answered no heartbeat of this leader for an election timeout.
     pub fn silent_peers(&self, raft: &Raft) -> Vec<MemberId> {
-        let is_silent = |peer: &Peer| peer.silence >= self.scale.election && raft.role() == Role::Leader;
+        self.peers_silent_for(self.scale.election, raft)
+    }
+
+    /// The same for half that time.
+    pub fn late_peers(&self, raft: &Raft) -> Vec<MemberId> {
+        self.peers_silent_for(self.scale.election / 2, raft)
+    }
+
+    fn peers_silent_for(&self, time: Ticks, raft: &Raft) -> Vec<MemberId> {
+        let is_silent = |peer: &Peer| peer.silence >= time && raft.role() == Role::Leader;
         self.peers.iter().filter(|(_, peer)| is_silent(peer)).map(|(id, _)| *id).collect()
     }
 
-    /// Reads the signal of a heartbeat or its response. Returns false if the message is not meant for raft.
+    /// Reads the signal in a message. Returns false if the message is not meant for raft.
     pub fn receive(&mut self, message: &Message, raft: &Raft, voters: &[MemberId]) -> bool {
         let (from, tick, now) = (message.from, Signal::tick(message), self.now);
         let signal = Signal::read(message);
@@ -169,6 +185,13 @@ impl Health {
                 let report = if let Some(Signal::Report(it)) = signal { Some(it) } else { None };
                 self.peers.entry(from).and_modify(|peer| peer.responded(report, tick, now));
             }
+            (MessageKind::TimeoutNow, _) if message.term == raft.term() => {
+                let (reason, delay) = match signal {
+                    Some(Signal::Transfer { reason, delay }) => (Some(reason), delay),
+                    _ => (None, 0),
+                };
+                self.received_transfer = Some(ReceivedTransfer { from, term: message.term, reason, delay });
+            }
             _ => {}
         }
         !matches!(signal, Some(Signal::Ping | Signal::Pong))
@@ -184,6 +207,12 @@ impl Health {
                     Signal::Assessment(Assessment { is_left_behind, ..self.assessment }).write(self.now, message);
                 }
                 (MessageKind::HeartbeatResp, Some(it)) => Signal::Report(self.report).write(it.sent_at, message),
+                // An etcd follower can start a transfer too, and the reason of an earlier one does not apply then.
+                (MessageKind::TimeoutNow, _) if self.now - self.transferred_at <= self.scale.election => {
+                    if let Some(Transfer { reason, delay, .. }) = self.transfer.filter(|it| it.to == message.to) {
+                        Signal::Transfer { reason, delay }.write(0, message);
+                    }
+                }
                 _ => {}
             }
         }
@@ -320,7 +349,12 @@ impl Health {
         let before = raft.transferee();
         raft.transfer_leader(to);
         if raft.transferee() == Some(to) && before != Some(to) {
-            self.transfer = Some(Transfer { number: self.transfer.map_or(1, |it| it.number + 1), to, reason });
+            let delay = match reason {
+                TransferReason::SlowLog => self.log.delay(),
+                TransferReason::SlowStore => self.store.delay(),
+                _ => 0,
+            };
+            self.transfer = Some(Transfer { number: self.transfer.map_or(1, |it| it.number + 1), to, reason, delay });
             self.transferred_at = self.now;
         }
     }

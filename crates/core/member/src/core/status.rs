@@ -38,10 +38,20 @@ pub struct Status {
     pub is_lagging: bool,
     /// This member has made no progress for two election timeouts, while a majority does.
     pub stall: Option<Stall>,
+    /// The ticks for which Log has had work and made no progress. 0 unless that is slow.
+    pub log_wait: u64,
+    /// The same for Store.
+    pub store_wait: u64,
     /// On a leader: the members that have answered no heartbeat for an election timeout. They may be connected.
     pub silent_peers: Vec<MemberId>,
+    /// The same for half that time. A leader without a quorum steps down before they count as silent.
+    pub late_peers: Vec<MemberId>,
+    /// The members whose connections are closed and refused.
+    pub down_peers: Vec<MemberId>,
     /// The last transfer of leadership that this member has started.
     pub transfer: Option<Transfer>,
+    /// The last time that a leader has told this member to campaign.
+    pub received_transfer: Option<ReceivedTransfer>,
     /// The time that leases get in addition to their TTL at the start of this leader's term.
     pub lease_extension: Millis,
     /// Whether the log may lack acknowledged entries. When the wait ends, the driver calls `boot::tail::conclude`.
@@ -112,6 +122,21 @@ pub struct Transfer {
     pub to: MemberId,
     /// The reason.
     pub reason: TransferReason,
+    /// The delay of the slow Log or Store, in ticks. 0 for the other reasons.
+    pub delay: u64,
+}
+
+/// A transfer of leadership, as its target sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReceivedTransfer {
+    /// The leader.
+    pub from: MemberId,
+    /// The leader's term.
+    pub term: Term,
+    /// etcd and earlier builds send none.
+    pub reason: Option<TransferReason>,
+    /// See [`Transfer::delay`].
+    pub delay: u64,
 }
 
 /// Why a leader hands over.
@@ -136,7 +161,7 @@ pub enum TransferReason {
 }
 
 impl TransferReason {
-    /// All reasons.
+    /// All reasons. Members tell each other a reason by its position here.
     pub const ALL: [TransferReason; 8] = {
         use TransferReason::*;
         [SlowLog, SlowStore, NoCommits, SlowNetwork, NoRenewals, Priority, Requested, Shutdown]

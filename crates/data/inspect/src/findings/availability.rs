@@ -367,7 +367,9 @@ pub(super) fn leader_changes(cluster: &Cluster<'_>) -> Vec<Finding> {
     let evidence = format!("{} has seen {} {}", member.name, count(changes, "change"), period.text());
     let advice = "Unless members were restarted, look for slow disks, slow links and busy processors, or raise \
                   --election-timeout";
-    vec![finding("leader-changes", Warning, "the leader changes often".to_owned(), evidence, (advice, STATUS))]
+    let has_records = cluster.observed().any(|(_, it)| it.record.is_some());
+    let command = if has_records { "etcdctl events --since 1h" } else { STATUS };
+    vec![finding("leader-changes", Warning, "the leader changes often".to_owned(), evidence, (advice, command))]
 }
 
 pub(super) fn stalled_members(cluster: &Cluster<'_>) -> Vec<Finding> {

@@ -4,6 +4,7 @@
 
 mod activity;
 mod observation;
+mod record;
 pub(crate) mod samples;
 
 pub(crate) use observation::LatestCompaction;
@@ -23,39 +24,47 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(800);
 /// The number of requests of other members that may wait.
 const QUEUE_MAX: usize = 64;
 
-/// Answers the other members, one at a time, and keeps earlier readings of the counters. Runs until shutdown.
+/// Answers the other members, and keeps earlier readings of the counters. Runs until shutdown.
 pub fn serve_inspection(handle: Handle) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (queue, mut requests) = tokio::sync::mpsc::channel(QUEUE_MAX);
-        handle.peers().set_inspection_queue(queue);
-        let first = tokio::time::Instant::now() + observation::READING_INTERVAL;
-        let mut readings = tokio::time::interval_at(first, observation::READING_INTERVAL);
-        readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            let handle = handle.clone();
-            tokio::select! {
-                _ = readings.tick() => blocking(move || observation::keep_reading(&handle)).await,
-                Some((PeerRequest { activity, user }, sender)) = requests.recv() => {
-                    let answer = match activity {
-                        Some(request) => blocking(move || activity::of_member(&handle, request, &user).encode_to_vec()).await,
-                        None => observation::observe(handle).await.encode_to_vec(),
-                    };
-                    // The other member may have given up.
-                    let _ = sender.send(answer);
-                }
-            }
-        }
+        tokio::join!(answer_members(handle.clone()), record::keep_samples(handle, observation::read));
     })
 }
 
+/// Answers one request at a time.
+async fn answer_members(handle: Handle) {
+    let (queue, mut requests) = tokio::sync::mpsc::channel(QUEUE_MAX);
+    handle.peers().set_inspection_queue(queue);
+    let first = tokio::time::Instant::now() + observation::READING_INTERVAL;
+    let mut readings = tokio::time::interval_at(first, observation::READING_INTERVAL);
+    readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        let handle = handle.clone();
+        tokio::select! {
+            _ = readings.tick() => blocking(move || observation::keep_reading(&handle)).await,
+            Some((request, sender)) = requests.recv() => {
+                // The other member may have given up.
+                let _ = sender.send(answer(handle, request).await);
+            }
+        }
+    }
+}
+
+async fn answer(handle: Handle, request: PeerRequest) -> Vec<u8> {
+    match request.activity {
+        Some(activity) => blocking(move || activity::of_member(&handle, activity, &request.user).encode_to_vec()).await,
+        None => observation::observe(handle, request).await.encode_to_vec(),
+    }
+}
+
 /// All members, with the observation of this one, and unless `is_local` with those of the others.
-pub(crate) async fn survey(handle: &Handle, is_local: bool) -> Vec<MemberSurvey> {
+pub(crate) async fn survey(handle: &Handle, is_local: bool, request: &PeerRequest) -> Vec<MemberSurvey> {
     let observe = async |mut member: MemberSurvey| {
         let sent = inspect::seconds(SystemTime::now());
         if MemberId(member.id) == handle.settings().member_id {
-            member.observation = Some(observation::observe(handle.clone()).await);
+            member.observation = Some(observation::observe(handle.clone(), request.clone()).await);
         } else if !is_local {
-            match ask::<Observation>(handle, MemberId(member.id), &PeerRequest::default()).await {
+            match ask::<Observation>(handle, MemberId(member.id), request).await {
                 Ok(Some(other)) if other.id != member.id => member.error = "another member has its peer URL".to_owned(),
                 Ok(observation) => member.observation = observation,
                 Err(error) => member.error = error,
@@ -78,7 +87,8 @@ pub(crate) async fn activity(handle: &Handle, request: ActivityRequest, user: &s
             let handle = handle.clone();
             return blocking(move || activity::of_member(&handle, request, &user)).await;
         }
-        let answer = ask(handle, MemberId(member.id), &PeerRequest { activity: Some(request), user }).await;
+        let request = PeerRequest { activity: Some(request), user, ..PeerRequest::default() };
+        let answer = ask(handle, MemberId(member.id), &request).await;
         answer.ok().flatten().unwrap_or(ActivityResponse { missing: vec![member.name], ..Default::default() })
     };
     activity::merge(join_all(members(handle).into_iter().map(of_member)).await)

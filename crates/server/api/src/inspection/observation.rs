@@ -1,10 +1,11 @@
 //! This member's observation of itself. It is derived from the status and the metrics, like that of an etcd member.
 
+use super::record;
 use crate::{backups, identities, metrics, status};
 use locks::Mutex;
 use member::ids::MemberId;
 use node::Handle;
-use proto::quoratepb::{Counters, Observation, QuotaCompaction, Setup};
+use proto::quoratepb::{Counters, Observation, PeerRequest, QuotaCompaction, Setup};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};
 
@@ -17,7 +18,7 @@ const READINGS_MAX: usize = 5;
 struct Readings(Mutex<VecDeque<Counters>>);
 
 /// The observation, with what only Quorate knows about its peers.
-pub(super) async fn observe(handle: Handle) -> Observation {
+pub(super) async fn observe(handle: Handle, request: PeerRequest) -> Observation {
     let (tls_errors, rejections) =
         (by_number(handle.peers().tls_errors()), by_number(handle.peers().rejections().await));
     let comparisons = by_number(handle.comparisons().clone());
@@ -25,7 +26,8 @@ pub(super) async fn observe(handle: Handle) -> Observation {
     let awaited = handle.peers().awaited().into_iter().map(|id| id.0).collect();
     let waiting = handle.wait().map(|wait| wait.to_string()).unwrap_or_default();
     let kept = Some(handle.settings().kept.lock().clone());
-    let read = net::blocking(move || read(&handle)).await;
+    let read =
+        net::blocking(move || Observation { record: record::of_member(&handle, &request), ..read(&handle) }).await;
     Observation { tls_errors, rejections, comparisons, other_histories, is_unconfirmed, awaited, waiting, kept, ..read }
 }
 
@@ -39,7 +41,7 @@ fn by_number<T>(by_member: BTreeMap<MemberId, T>) -> BTreeMap<u64, T> {
 }
 
 /// Takes a few milliseconds.
-fn read(handle: &Handle) -> Observation {
+pub(super) fn read(handle: &Handle) -> Observation {
     // Observations take turns, so that an edge thread waits for at most one when it serves `/metrics`.
     let readings = handle.extension::<Readings>().0.lock();
     let (metrics, status) = (metrics::render(handle), status::with_current_term(handle));

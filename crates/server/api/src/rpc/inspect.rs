@@ -12,8 +12,8 @@ use node::shares::Length;
 use prost::Message;
 use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{
-    ActivityRequest, ActivityResponse, Counters, MemberSurvey, Observation, ReportBackupRequest, ReportBackupResponse,
-    SurveyRequest, SurveyResponse, UsageRequest, UsageResponse,
+    ActivityRequest, ActivityResponse, Counters, MemberSurvey, Observation, PeerRequest, ReportBackupRequest,
+    ReportBackupResponse, SurveyRequest, SurveyResponse, UsageRequest, UsageResponse,
 };
 use store::auth::Operation;
 use store::keys::KeyRange;
@@ -58,7 +58,7 @@ pub(super) async fn usage(mut permit: Permit<'_>, request: UsageRequest) -> Resu
 
 pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
-    let SurveyRequest { local, cursor, name, password } = request;
+    let SurveyRequest { local, cursor, name, password, event_seconds, sample_seconds } = request;
     let cursor = Some(cursor).filter(|cursor| cursor.len() <= CURSOR_BYTES_MAX).map(|cursor| cursor.to_vec());
     let user = match name.is_empty() {
         true => permit.caller().user.clone(),
@@ -69,14 +69,30 @@ pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result
             checked.inspect_err(|_| entry.iter().for_each(|entry| entry.record(|_| {})))?
         }
     };
-    let mut members = inspection::survey(handle, local).await;
+    let request = PeerRequest { event_seconds, sample_seconds, ..PeerRequest::default() };
+    let members = inspection::survey(handle, local, &request).await;
     let previous = cursor.and_then(|cursor| SurveyResponse::decode(&cursor[..]).ok()).unwrap_or_default();
-    let diagnosis = (!local).then(|| ::inspect::diagnose(&mut members, &previous.members));
-    let cursor = encoded(&SurveyResponse { members: members.iter().map(for_cursor).collect(), ..Default::default() });
+    let response = match local {
+        true => SurveyResponse { members, ..SurveyResponse::default() },
+        false => net::blocking(move || analyse(members, &previous.members, &request)).await,
+    };
+
+    let members = response.members.iter().map(for_cursor).collect();
+    let cursor = encoded(&SurveyResponse { members, ..Default::default() });
     let (view, token) = (handle.view(), &handle.settings().restore_token);
     let (lineage, restore_token) = if local { (view.lineage().to_string(), token.clone()) } else { Default::default() };
     let header = header(handle, view.revision());
-    Ok(encoded(&SurveyResponse { header, members, diagnosis, cursor, user, lineage, restore_token }))
+    Ok(encoded(&SurveyResponse { header, cursor, user, lineage, restore_token, ..response }))
+}
+
+/// Judges the cluster, and replaces the records of its members by the merged ones.
+fn analyse(mut members: Vec<MemberSurvey>, previous: &[MemberSurvey], request: &PeerRequest) -> SurveyResponse {
+    let diagnosis = Some(::inspect::diagnose(&mut members, previous));
+    let events = (request.event_seconds > 0).then(|| ::inspect::events(&members, request.event_seconds));
+    let samples = ::inspect::samples::merge(&members, request.sample_seconds);
+
+    members.iter_mut().flat_map(|member| &mut member.observation).for_each(|it| it.record = None);
+    SurveyResponse { members, diagnosis, events, samples, ..SurveyResponse::default() }
 }
 
 /// What the next diagnosis needs of a member.

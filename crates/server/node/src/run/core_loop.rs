@@ -10,6 +10,7 @@ use super::raft_log::{self, RaftLogger};
 use super::store_executor::StoreExecutor;
 use super::store_worker::StoreJob;
 use super::waiters::AllWaiters;
+use crate::events::{self, Recorder};
 use arc_swap::ArcSwap;
 use member::core::{Apply, Core, Executor, Input, InvalidMessage, Outputs, Rejection, Status};
 use member::ids::{Index, ReadId, RequestId};
@@ -39,6 +40,7 @@ pub struct Downstream {
     /// Updated only when the leader, its liveness, the role, the term or the stall changes, because each update wakes
     /// all receivers.
     pub status: watch::Sender<Arc<Status>>,
+    pub events: Arc<Recorder>,
 }
 
 impl Drop for Downstream {
@@ -60,11 +62,13 @@ pub struct Driver {
     raft_log: RaftLogger,
     /// The zero of Core's time.
     epoch: Instant,
+    /// The heartbeat interval.
+    tick: Duration,
 }
 
 impl Driver {
     /// Publishes Core's initial status.
-    pub fn new(core: Core, downstream: Downstream) -> Driver {
+    pub fn new(core: Core, downstream: Downstream, tick: Duration) -> Driver {
         let published = Arc::new(core.status());
         downstream.latest_status.store(published.clone());
         downstream.status.send_replace(published.clone());
@@ -79,6 +83,7 @@ impl Driver {
             published,
             raft_log: RaftLogger::default(),
             epoch: Instant::now(),
+            tick,
         }
     }
 
@@ -106,6 +111,14 @@ impl Driver {
 
         let leadership_changed = leadership_differs(&status, &self.published);
         let before = std::mem::replace(&mut self.published, Arc::new(status));
+        // Whoever sees the new leader must also find its event.
+        if leadership_changed || before.transfer != self.published.transfer {
+            let recorder = &self.downstream.events;
+            events::leadership::changes(&before, &self.published, self.tick)
+                .into_iter()
+                .for_each(|it| recorder.add(it));
+            recorder.set_term(self.published.term);
+        }
         self.downstream.latest_status.store(self.published.clone());
         if leadership_changed {
             self.downstream.status.send_replace(self.published.clone());

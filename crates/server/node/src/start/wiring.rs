@@ -1,6 +1,7 @@
 //! The steps of starting a member. Each one builds a part from the shared state and the parts that it sends to.
 
 use super::local::LocalMember;
+use crate::events::{self, Event, Kind, Recorder};
 use crate::handle::{Parts, RetryBuffer, View, WeakHandle};
 use crate::kept;
 use crate::run::deferred_commits::DeferredCommits;
@@ -74,6 +75,7 @@ pub struct Wiring {
     pub writers: watch::Sender<()>,
     options: Options,
     disk: OsDisk,
+    events: Arc<Recorder>,
     tokens: Arc<Tokens>,
     view: Arc<ArcSwap<View>>,
     ids: Arc<Mutex<IdGenerator>>,
@@ -97,12 +99,13 @@ impl Wiring {
         options.settings.certificates.merge(&tls::Ledger::of_roles(view.auth().roles().map(|role| &role.name)));
         let stopping = Arc::new(AtomicBool::new(false));
         let (roster_changed, roster_changes) = watch::channel(0);
+        let events = Arc::new(Recorder::new(options.settings.member_id, core.status().term));
         Wiring {
             inbox: Arc::default(),
             waiters: Arc::default(),
             removed: watch::Sender::default(),
             has_run: watch::Sender::new(None),
-            fatal: Fatal::of_member(&disk, stopping.clone(), options.on_halt.clone()),
+            fatal: Fatal::of_member(&disk, stopping.clone(), recording(options.on_halt.clone(), events.clone())),
             writers: watch::Sender::default(),
             view: Arc::new(ArcSwap::from_pointee(view)),
             ids: Arc::new(Mutex::new(IdGenerator::new(options.settings.member_id, options.id_seed))),
@@ -115,7 +118,13 @@ impl Wiring {
             roster_changes,
             options,
             disk,
+            events,
         }
+    }
+
+    /// Starts the thread that saves the events.
+    pub fn start_events(&self) -> io::Result<events::Writer> {
+        events::Writer::start(self.events.clone(), self.disk.root())
     }
 
     /// Starts the thread that checks the member's files, and measures its copies. It exits when the returned sender is
@@ -290,6 +299,7 @@ impl Wiring {
         runtime.spawn(threads::guarded(record_elections(self.status.subscribe(), leader_elected.clone())));
         Parts {
             settings: self.options.settings.clone(),
+            events: self.events.clone(),
             inbox: self.inbox.clone(),
             waiters: self.waiters.clone(),
             view: self.view.clone(),
@@ -340,12 +350,25 @@ impl Wiring {
             deferred_commits: self.deferred_commits.clone(),
             latest_status: self.latest_status.clone(),
             status: self.status.clone(),
+            events: self.events.clone(),
         };
         spawn("log-reader", move || crate::run::log_reader::drive(reader, &fetches, &inbox))?;
-        self.inbox.open(Box::new(core_loop::Driver::new(core, downstream)));
-        let (inbox, tick) = (self.inbox.clone(), self.options.settings.heartbeat_interval);
+        let tick = self.options.settings.heartbeat_interval;
+        self.inbox.open(Box::new(core_loop::Driver::new(core, downstream, tick)));
+        let inbox = self.inbox.clone();
         spawn("core", move || core_loop::drive(&inbox, tick))
     }
+}
+
+/// Records a halt before `on_halt` runs, because that may exit the process.
+fn recording(on_halt: OnHalt, events: Arc<Recorder>) -> OnHalt {
+    Arc::new(move |halt| {
+        if let Some(halt) = &halt {
+            events.add(Event::new(Kind::Halted).with_detail(halt.reason()));
+        }
+        events.close();
+        on_halt(halt);
+    })
 }
 
 /// Starts a single-threaded runtime on a new thread. The thread exits when the returned sender is dropped.

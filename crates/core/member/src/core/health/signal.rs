@@ -1,4 +1,4 @@
-//! What members tell each other about their health, in fields of heartbeats and their responses that raft does not use.
+//! What members tell each other about their health, in fields of raft's messages that raft does not use.
 //! Members of etcd and of earlier builds ignore these fields and leave them empty.
 //!
 //! | field | content |
@@ -8,6 +8,7 @@
 //! | `commit` of a report | the priority |
 
 use super::gauge::Ticks;
+use crate::core::status::TransferReason;
 use crate::ids::Index;
 use raft::{Message, MessageKind};
 
@@ -51,6 +52,11 @@ pub(super) enum Signal {
     Ping,
     /// The response to a ping, in the same form.
     Pong,
+    /// In the message that tells the target of a transfer to campaign. The leader may be gone when someone asks why.
+    Transfer {
+        reason: TransferReason,
+        delay: Ticks,
+    },
 }
 
 impl Signal {
@@ -63,6 +69,10 @@ impl Signal {
             }
             Signal::Ping => (3, [false; 2], [0; 4]),
             Signal::Pong => (4, [false; 2], [0; 4]),
+            Signal::Transfer { reason, delay } => {
+                let position = TransferReason::ALL.iter().position(|it| *it == reason).expect("each reason is listed");
+                (5, [false; 2], [position as u64, delay.min(NUMBER_MAX - 1), 0, 0])
+            }
         };
         let numbers = numbers.into_iter().rfold(0, |bits, number| bits << NUMBER_BITS | number.min(NUMBER_MAX));
         message.reject_hint = Index(kind | u64::from(flags[0]) << 4 | u64::from(flags[1]) << 5 | numbers << 8);
@@ -98,6 +108,10 @@ impl Signal {
             }),
             (MessageKind::HeartbeatResp, 3) => Signal::Ping,
             (MessageKind::HeartbeatResp, 4) => Signal::Pong,
+            (MessageKind::TimeoutNow, 5) => {
+                let reason = *TransferReason::ALL.get(usize::try_from(number(0)).ok()?)?;
+                Signal::Transfer { reason, delay: number(1) }
+            }
             _ => return None,
         })
     }
@@ -107,6 +121,15 @@ impl Signal {
 mod tests {
     use super::*;
     use crate::ids::MemberId;
+
+    #[test]
+    fn the_reason_of_a_transfer_keeps_its_encoding() {
+        let mut message = Message::new(MessageKind::TimeoutNow, MemberId(1));
+        let signal = Signal::Transfer { reason: TransferReason::Shutdown, delay: 2 };
+        signal.write(0, &mut message);
+        assert_eq!(message.reject_hint, Index(0x80_0705));
+        assert_eq!(Signal::read(&message), Some(signal));
+    }
 
     #[test]
     fn a_report_keeps_its_encoding() {

@@ -215,7 +215,8 @@ async fn a_stranger_gets_no_keys_while_a_member_is_down() {
     let own = TcpListener::bind("127.0.0.1:0").await.unwrap().into_std().unwrap();
     let own_url = format!("http://{}", own.local_addr().unwrap());
     let headers = [("x-quorate-min-index", "1"), ("x-quorate-token", "a guess"), ("x-peerurls", &own_url)];
-    let activity = PeerRequest { activity: Some(Default::default()), user: "root".to_owned() }.encode_to_vec();
+    let activity = PeerRequest { activity: Some(Default::default()), user: "root".to_owned(), ..Default::default() }
+        .encode_to_vec();
     for (line, body, status, text) in [
         ("GET /quorate/image", &[][..], 401, "only to a verified peer certificate"),
         ("POST /quorate/image/push", &[], 424, "does not answer at the peer URLs"),

@@ -7,6 +7,7 @@ mod console;
 mod decoding;
 mod divergence;
 mod doctor;
+mod events;
 mod faults;
 mod handover;
 mod histories;

@@ -1,0 +1,148 @@
+//! The thread that loads the events of earlier runs, and saves new ones. It sleeps while nothing happens.
+//!
+//! It is not in the member's group of threads, because a shutdown waits for those, and this one may hang on the disk.
+
+use super::file::{self, Contents};
+use super::{EVENTS_PER_KIND_MAX, Kind, Recorder, State};
+use proto::quoratepb::RecordedEvent;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+/// How long the end of a member waits until its last events are written. No sync is involved.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
+/// The file is rewritten when it has this many lines that the recorder has dropped.
+const SURPLUS_LINES_MAX: usize = 5000;
+
+/// Dropping it closes the recorder.
+pub struct Writer {
+    recorder: Arc<Recorder>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Writer {
+    /// Starts the thread.
+    pub fn start(recorder: Arc<Recorder>, data_dir: &Path) -> io::Result<Writer> {
+        let path = data_dir.join(file::PATH);
+        let shared = recorder.clone();
+        let thread = thread::Builder::new().name("events".to_owned()).spawn(move || drive(&shared, &path))?;
+        Ok(Writer { recorder, thread: Some(thread) })
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        if self.recorder.close() {
+            drop(self.thread.take().map(JoinHandle::join));
+        }
+    }
+}
+
+impl Recorder {
+    /// Ends the record. Returns whether the writer has finished within [`CLOSE_TIMEOUT`].
+    pub(crate) fn close(&self) -> bool {
+        let mut state = self.state.lock();
+        state.is_closed = true;
+        self.changed.notify_all();
+
+        let (state, _) = self.changed.wait_timeout_while(state, CLOSE_TIMEOUT, |state| !state.is_finished);
+        state.is_finished
+    }
+}
+
+fn drive(recorder: &Recorder, path: &Path) {
+    let contents = file::read(path);
+    if contents.is_damaged {
+        tracing::warn!("{} is damaged; `etcdctl events` will lack some earlier events", file::PATH);
+    }
+    // The number of lines in the file, unless it must be replaced.
+    let mut lines = (!contents.is_damaged).then_some(contents.events.len());
+    add_earlier_runs(recorder, contents);
+
+    let mut is_failing = false;
+    loop {
+        let mut state = recorder.changed.wait_while(recorder.state.lock(), |it| it.unsaved == 0 && !it.is_closed);
+        let unsaved = std::mem::take(&mut state.unsaved);
+        if unsaved == 0 {
+            state.is_finished = true;
+            recorder.changed.notify_all();
+            return;
+        }
+
+        // Beyond that number, the recorder may have dropped some of the unsaved events.
+        let kept = state.events.len();
+        let appends_to = lines.filter(|lines| unsaved <= EVENTS_PER_KIND_MAX && *lines < kept + SURPLUS_LINES_MAX);
+        let first = if appends_to.is_some() { kept - unsaved } else { 0 };
+        let events: Vec<RecordedEvent> = state.events.range(first..).cloned().collect();
+        drop(state);
+
+        let saved = if appends_to.is_some() { file::append(path, &events) } else { file::replace(path, &events) };
+        if let Some(error) = saved.as_ref().err().filter(|_| !is_failing) {
+            tracing::warn!(%error, "cannot write {}; a restart may forget the latest events", file::PATH);
+        }
+        is_failing = saved.is_err();
+        lines = saved.ok().map(|()| appends_to.unwrap_or(0) + events.len());
+    }
+}
+
+/// Puts the events of the file before those of this run, and marks the start if the last run has no recorded end.
+fn add_earlier_runs(recorder: &Recorder, contents: Contents) {
+    let is_start = |kind| matches!(kind, Kind::Started | Kind::StartedAfterCrash);
+    let mut kinds = contents.events.iter().map(RecordedEvent::kind);
+    let last = kinds.rfind(|kind| is_start(*kind) || matches!(kind, Kind::Stopped | Kind::Halted));
+    let has_crashed = last.is_some_and(is_start) && !contents.is_damaged;
+
+    let mut earlier = State::default();
+    contents.events.into_iter().for_each(|event| earlier.push(event));
+
+    let mut state = recorder.state.lock();
+    let mut this_run = std::mem::replace(&mut state.events, earlier.events);
+    if has_crashed {
+        this_run[0].set_kind(Kind::StartedAfterCrash);
+    }
+    this_run.into_iter().for_each(|event| state.push(event));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::events::Event;
+    use member::ids::{MemberId, Term};
+    use std::fs;
+
+    /// Runs a writer to its end on this thread, and returns the kinds that the recorder has then.
+    fn run(path: &Path, kinds: &[Kind]) -> Vec<Kind> {
+        let recorder = Recorder::new(MemberId(1), Term(2));
+        kinds.iter().for_each(|kind| recorder.add(Event::new(*kind)));
+        recorder.state.lock().is_closed = true;
+        drive(&recorder, path);
+        recorder.since(0.0).iter().map(RecordedEvent::kind).collect()
+    }
+
+    #[test]
+    fn only_an_intact_record_without_a_stop_shows_a_crash() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("events");
+        assert_eq!(run(&path, &[Kind::Stopped]), [Kind::Started, Kind::Stopped]);
+        assert_eq!(run(&path, &[])[2], Kind::Started);
+        assert_eq!(run(&path, &[Kind::Stopped])[3], Kind::StartedAfterCrash);
+
+        let text = fs::read_to_string(&path).unwrap();
+        fs::write(&path, &text[..text.len() - 3]).unwrap();
+        assert_eq!(run(&path, &[])[3..], [Kind::StartedAfterCrash, Kind::Started]);
+        assert!(!file::read(&path).is_damaged, "the file was replaced");
+    }
+
+    #[test]
+    fn the_file_is_bounded() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("events");
+        let batch = [Kind::Paused; EVENTS_PER_KIND_MAX - 1];
+        for _ in 0..SURPLUS_LINES_MAX / batch.len() + 4 {
+            run(&path, &batch);
+        }
+        assert!(file::read(&path).events.len() < SURPLUS_LINES_MAX);
+    }
+}
