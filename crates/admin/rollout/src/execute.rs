@@ -12,7 +12,7 @@ use crate::gather::{POLL, Rollout};
 use crate::health::Health;
 use crate::plan::{Change, Plan};
 use crate::situation::{Host, Presence, Role, Wanted};
-use crate::wire::{Data, Installation, Pulse, Request, UnitState};
+use crate::wire::{Installation, Installed, Pulse, Request, UnitState};
 use crate::{Report, files, wanted};
 
 /// A member must be healthy for this long, so that clients have connected to it again before the next one stops.
@@ -162,7 +162,7 @@ impl Run<'_, '_> {
 
         let mut advanced = Vec::new();
         for &number in stopped {
-            let has_data = self.host(number).installed().is_some_and(|installed| installed.data != Data::Absent);
+            let has_data = self.host(number).installed().is_some_and(Installed::has_data);
             if let Some(examined) = recovery.survivors.get(&self.host(number).address).filter(|_| has_data)
                 && self.call::<Position>(number, Request::Position)? != *examined
             {

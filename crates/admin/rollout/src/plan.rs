@@ -12,7 +12,7 @@ use inspect::words::list;
 
 use crate::health::Health;
 use crate::situation::{Host, Situation, Unlinked, Wanted};
-use crate::wire::Data;
+use crate::wire::Installed;
 pub(crate) use change::{Change, conflicts};
 pub(crate) use guards::outdated;
 pub use outcome::Plan;
@@ -155,7 +155,7 @@ impl Plan {
     fn bring_up(&mut self, situation: &Situation, changes: Vec<Change>) {
         let members = || situation.members().map(|(_, host, _)| host);
         let voters = situation.health.as_ref().map_or(members().count(), Health::voters);
-        let has_data = |host: &&Host| situation.own(host).is_some_and(|installed| installed.data != Data::Absent);
+        let has_data = |host: &&Host| situation.own(host).is_some_and(Installed::has_data);
         let names: Vec<&str> = members().filter(has_data).map(|host| host.name.as_str()).collect();
 
         // Members that have been ready and cannot be asked may be serving.

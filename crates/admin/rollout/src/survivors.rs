@@ -11,7 +11,7 @@ use crate::files;
 use crate::gather::{Rollout, check_known};
 use crate::plan::{conflicts, outdated};
 use crate::situation::{Host, Presence, Unlinked};
-use crate::wire::{Data, DataFile, Request};
+use crate::wire::{DataFile, Installed, Request};
 
 /// Without a leader a member writes almost nothing, so a copy rarely needs another attempt.
 const ATTEMPTS_MAX: usize = 5;
@@ -204,7 +204,7 @@ impl Rollout<'_> {
 }
 
 fn has_data(host: &Host) -> bool {
-    host.installed().is_some_and(|installed| installed.data != Data::Absent)
+    host.installed().is_some_and(Installed::has_data)
 }
 
 fn argument(host: &Host) -> String {

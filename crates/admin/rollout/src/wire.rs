@@ -165,6 +165,12 @@ pub struct Installed {
     pub is_mounted: bool,
 }
 
+impl Installed {
+    pub fn has_data(&self) -> bool {
+        self.data != Data::Absent
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Data {
     #[default]

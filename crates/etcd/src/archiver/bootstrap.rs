@@ -79,9 +79,7 @@ async fn last_revision(config: &Config, cluster_id: u64) -> Result<i64, archive:
 
 /// Those of the archiver.
 pub(super) fn credentials(config: &Config) -> Credentials {
-    let is_cloud =
-        config.archive_args.iter().any(|it| matches!(&**it, "--cloud-credentials" | "--cloud-credentials=true"));
-    if is_cloud { Credentials::Cloud } else { Credentials::Environment }
+    if config.archives_with_cloud_credentials() { Credentials::Cloud } else { Credentials::Environment }
 }
 
 /// Opens `--archive-location`, unless it is a directory that does not exist yet.

@@ -118,10 +118,12 @@ fn try_archive(config: &Config, files: &Files, account: Option<Account>) -> Resu
         return try_directory(Path::new(&location), account);
     }
 
-    let is_cloud =
-        config.archive_args.iter().any(|it| matches!(&**it, "--cloud-credentials" | "--cloud-credentials=true"));
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("etcdutl").arg(&location).args(is_cloud.then_some("cloud")).current_dir("/");
+    command
+        .arg0("etcdutl")
+        .arg(&location)
+        .args(config.archives_with_cloud_credentials().then_some("cloud"))
+        .current_dir("/");
     command.env_clear().envs(files.get(VARIABLES).map(|text| provision::variables(text)).unwrap_or_default());
     command.env(ROLE_VARIABLE, ARCHIVE_ROLE).stdin(Stdio::null());
     if let Some(account) = account {

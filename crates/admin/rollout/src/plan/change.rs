@@ -6,7 +6,7 @@ use syntax::Version;
 
 use crate::files::{self, Files, SETTINGS, UNIT};
 use crate::situation::{Found, Host, Situation, Wanted};
-use crate::wire::{Data, Program, Record, UnitState};
+use crate::wire::{Program, Record, UnitState};
 
 /// What a member's host needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,7 +55,7 @@ impl Change {
         });
         let has_data = wanted.data_bytes.is_some()
             && situation.is_first_start()
-            && own.is_none_or(|installed| installed.data == Data::Absent);
+            && own.is_none_or(|installed| !installed.has_data());
         let mut change = Change {
             host: number,
             peer_url: wanted.peer_url.clone(),

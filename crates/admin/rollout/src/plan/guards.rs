@@ -6,7 +6,7 @@ use super::change::{Change, conflicts};
 use super::outcome::Plan;
 use crate::files::{self, PEER_AUTHORITIES, SETTINGS, VARIABLES};
 use crate::situation::{Found, Host, Presence, Situation, Wanted};
-use crate::wire::{Data, Installed, UnitState};
+use crate::wire::{Installed, UnitState};
 
 /// Certificates tolerate an hour. The times in a backup and the expiry of tokens should be much closer.
 const CLOCK_OFFSET_SECONDS_MAX: f64 = 60.0;
@@ -132,7 +132,7 @@ fn identity(wanted: &Wanted, own: &Installed) -> Option<String> {
     }
 
     let effects = files::effects(SETTINGS, own.files.get(SETTINGS)?, wanted.files.get(SETTINGS)?);
-    let name = IDENTIFYING.into_iter().find(|name| own.data != Data::Absent && effects.iter().any(|it| it == name))?;
+    let name = IDENTIFYING.into_iter().find(|name| own.has_data() && effects.iter().any(|it| it == name))?;
     Some(format!(
         "would lose its data or its place with another {name}. Replace the member instead, or make that change on the \
          stopped host too"

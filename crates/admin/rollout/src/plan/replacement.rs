@@ -8,7 +8,7 @@ use super::outcome::Plan;
 use crate::files::{CLIENT_AUTHORITIES, Files};
 use crate::health::Health;
 use crate::situation::{Found, Host, Presence, Role, Situation, Unlinked};
-use crate::wire::{Data, UnitState};
+use crate::wire::UnitState;
 
 /// Adds the stops and their obstacles.
 pub fn add(situation: &Situation, plan: &mut Plan) {
@@ -130,7 +130,7 @@ fn objection(situation: &Situation, host: &Host, found: &Found) -> Option<String
     } else if recovery.is_some() && has_quorum(found) {
         "has a member of the old cluster, which has a quorum again. Delete the recovered folders, and keep the old ones"
             .to_owned()
-    } else if recovery.is_some_and(|it| installed.data != Data::Absent && !it.survivors.contains_key(&host.address)) {
+    } else if recovery.is_some_and(|it| installed.has_data() && !it.survivors.contains_key(&host.address)) {
         "has data that the recovery has not examined, and may have later writes. Run `etcdutl cluster recover` again"
             .to_owned()
     } else if situation.decisions.replaces_cluster || (is_source && !has_quorum(found)) {

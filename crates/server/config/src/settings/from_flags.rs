@@ -25,6 +25,11 @@ const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 * 1024 * 1024;
 
 impl Config {
+    /// Whether `--archive-args` has `--cloud-credentials`.
+    pub fn archives_with_cloud_credentials(&self) -> bool {
+        self.archive_args.iter().any(|it| matches!(&**it, "--cloud-credentials" | "--cloud-credentials=true"))
+    }
+
     /// Reads and validates the values. Key files are read with `read`. Warnings are added to `records`.
     pub fn new(values: &Values, read: Read<'_>, records: &mut Vec<Record>) -> Result<Config, String> {
         let (log, targets) = log::settings(values)?;
