@@ -8,7 +8,7 @@ mod schema;
 #[cfg(test)]
 mod tests;
 mod wire;
-mod yaml;
+pub mod yaml;
 
 use memchr::memmem;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// A longer key needs the explicit form `? KEY`.
-const KEY_BYTES_MAX: usize = 1000;
+pub const KEY_BYTES_MAX: usize = 1000;
 /// Deeper text is quoted on one line, so that indentation cannot multiply its size.
 const BLOCK_INDENT_MAX: usize = 40;
 /// Indentation can make a document hundreds of times as long as its object. A longer one is written without it.
@@ -71,10 +71,13 @@ fn pad(out: &mut String, spaces: usize) {
     }
 }
 
-fn scalar(text: &str) -> String {
-    if is_plain(text) {
-        return text.to_owned();
-    }
+/// A string on one line, in quotes if it needs them.
+pub fn scalar(text: &str) -> String {
+    if is_plain(text) { text.to_owned() } else { quoted(text) }
+}
+
+/// A string in double quotes, which is also JSON.
+pub fn quoted(text: &str) -> String {
     format!("\"{}\"", escape(&text.replace('\\', "\\\\").replace('"', "\\\"")))
 }
 
@@ -99,7 +102,7 @@ fn needs_escape(character: char) -> bool {
 }
 
 /// Whether a literal block without further indicators holds this text.
-fn is_block(text: &str) -> bool {
+pub fn is_block(text: &str) -> bool {
     let body = text.strip_suffix('\n').unwrap_or(text);
     text.contains('\n')
         && !body.is_empty()

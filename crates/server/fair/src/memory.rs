@@ -32,7 +32,7 @@ pub static GATEWAY_REQUESTS: Share = Share::new("gateway_requests", 256 << 20, 2
 pub static GATEWAY_LINES: Share = Share::new("gateway_lines", 64 << 20, 1);
 /// Requests in API version 2.
 pub static V2_REQUESTS: Share = Share::new("v2_requests", 256 << 20, 2);
-/// Values that the console sends for decoding.
+/// Values and files that the console sends for conversion.
 pub static CONSOLE_REQUESTS: Share = Share::new("console_requests", 64 << 20, 1);
 /// Entries of the log. Their queues refer to the same buffers, and [shrink together](Share::scale).
 pub static ENTRIES: Share = Share::new("entries", 256 << 20, 8);

@@ -3,7 +3,7 @@
 //! Unlike `/v3/`, this gateway lets a certificate identify the user. A browser sends its certificate whichever site
 //! causes a request, so the origin of each request is checked.
 
-use super::decoding;
+use super::{conversion, decoding, key_files};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use gateway::Gateway;
@@ -22,6 +22,8 @@ use std::time::Duration;
 const ROOT: &str = "/console";
 /// The paths of the gateway follow this.
 pub(crate) const API: &str = "/console/api";
+/// The other paths below [`API`].
+const CONVERSIONS: [&str; 3] = [decoding::PATH, key_files::READ, key_files::WRITE];
 /// How often a watch is asked for its progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -63,7 +65,7 @@ pub(super) async fn answer(
     refuse: impl FnOnce(Response<Bytes>) -> Response<HttpBody>,
 ) -> Response<HttpBody> {
     let call = head.uri.path().strip_prefix(API);
-    let call = call.filter(|rest| rest.starts_with(gateway::PREFIX) || *rest == decoding::PATH);
+    let call = call.filter(|rest| rest.starts_with(gateway::PREFIX) || CONVERSIONS.contains(rest));
     let mut response = match call.and_then(|path| path.parse().ok()) {
         None => file(&head).map(full_body),
         Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refuse(refusal()),
@@ -73,7 +75,9 @@ pub(super) async fn answer(
                 head.headers.insert(FROM_GATEWAY, HeaderValue::from_static("*/*"));
             }
             match head.uri.path() {
-                decoding::PATH => decoding::answer(gateway, head, body, request_bytes_max).await,
+                decoding::PATH => conversion::answer(gateway, head, body, request_bytes_max, decoding::decode).await,
+                key_files::READ => conversion::answer(gateway, head, body, request_bytes_max, key_files::read).await,
+                key_files::WRITE => conversion::answer(gateway, head, body, request_bytes_max, key_files::write).await,
                 "/v3/watch" => gateway.answer(Request::from_parts(head, with_progress_requests(body))).await,
                 _ => gateway.answer(Request::from_parts(head, body)).await,
             }

@@ -5,11 +5,13 @@
 //! state.
 
 pub(crate) mod console;
+mod conversion;
 mod cors;
 pub(crate) mod debug;
 mod decoding;
 mod health;
 mod hosts;
+mod key_files;
 mod paths;
 mod probes;
 mod services;

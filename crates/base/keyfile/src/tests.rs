@@ -1,0 +1,217 @@
+//! Round trips, and files as people edit them.
+
+use std::collections::BTreeMap;
+
+use crate::{Error, File, Format, Incomplete, Writer};
+
+fn read(text: impl AsRef<[u8]>) -> Result<File, Error> {
+    File::read(&mut text.as_ref())
+}
+
+/// The entries as `key=value`, separated by `|`.
+fn pairs(text: &str) -> String {
+    let file = read(text).unwrap_or_else(|error| panic!("{error} in {text:?}"));
+    let pairs = file.entries.iter().map(|entry| [entry.key, b"=", entry.value].concat());
+    pairs.map(|pair| String::from_utf8_lossy(&pair).into_owned()).collect::<Vec<_>>().join("|")
+}
+
+#[track_caller]
+fn assert_refused(text: impl AsRef<[u8]>, line: usize, part: &str) {
+    let shown = String::from_utf8_lossy(text.as_ref()).into_owned();
+    let error = read(text).expect_err(&shown);
+    assert!(error.line == line && error.message.contains(part), "{error} for {shown:?}");
+}
+
+fn example(format: Format) -> String {
+    let mut writer = Writer::new(format, b"/a/");
+    writer.add(b"/a/b", b"no", false);
+    writer.add(b"/a/c", b"me", true);
+    writer.add(b"/a/d", "größe\n\n  x\n".as_bytes(), false);
+    writer.add(b"/a/\xff", b"\0", false);
+    writer.finish()
+}
+
+#[test]
+fn the_layout_of_both_formats() {
+    let yaml = "prefix: /a/\nkeys:\n  /a/b: \"no\"\n  /a/d: |\n    größe\n\n      x\n  !!binary L2Ev/w==: !!binary AA==\n\
+                leased:\n  /a/c: me\ncomplete: true\n";
+    assert_eq!(example(Format::Yaml), yaml);
+    let json = r#"{
+  "prefix": "/a/",
+  "keys": {
+    "/a/b": "no",
+    "/a/d": "größe\n\n  x\n",
+    "!!binary L2Ev/w==": "!!binary AA=="
+  },
+  "leased": {
+    "/a/c": "me"
+  }
+}
+"#;
+    assert_eq!(example(Format::Json), json);
+}
+
+fn random_bytes(random: &mut fastrand::Rng) -> Vec<u8> {
+    const PARTS: &str = "a|b|0|1|.|-|--|---|...| |  |\n|\n|\n\n|\r|\t|#|:|?|,|'|\"|\\|!|!!binary |&|*|>|%|@|`|[|]|{|}|~|<<|\
+                         null|no|é|😀|\u{a0}|\u{85}|\u{2028}|\u{200b}|\u{feff}|\u{fffe}|\u{1b}|\u{7f}|complete: true";
+    let parts: Vec<&str> = PARTS.split('|').chain(["|"]).collect();
+    match random.u8(..20) {
+        0 => (0..random.usize(..20)).map(|_| random.u8(..)).collect(),
+        1 => parts[random.usize(..parts.len())].repeat(random.usize(..1500)).into(),
+        2 => (0..random.usize(..5)).map(|_| random.char(..)).collect::<String>().into(),
+        _ => (0..random.usize(..7)).flat_map(|_| parts[random.usize(..parts.len())].bytes()).collect(),
+    }
+}
+
+#[test]
+fn any_bytes_survive_the_round_trip_also_with_crlf_and_a_byte_order_mark() {
+    for seed in 0..3000 {
+        let random = &mut fastrand::Rng::with_seed(seed);
+        let prefix = if random.bool() { random_bytes(random) } else { Vec::new() };
+        let mut entries = BTreeMap::new();
+        for _ in 0..random.usize(..8) {
+            let key = [&prefix[..], &random_bytes(random)].concat();
+            entries.insert(key, (random_bytes(random), random.u8(..4) == 0));
+        }
+        entries.remove(&Vec::new());
+
+        let mut writer = Writer::new(if random.bool() { Format::Yaml } else { Format::Json }, &prefix);
+        let mut text = String::new();
+        for (key, (value, is_leased)) in &entries {
+            writer.add(key, value, *is_leased);
+            text.extend(writer.take(30));
+        }
+        text += &writer.finish();
+        assert!(!text.contains(|character: char| character.is_control() && !"\n\t".contains(character)), "{text:?}");
+        if random.bool() {
+            text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        }
+
+        let file = read(&text).unwrap_or_else(|error| panic!("{error} in {text:?}"));
+        let found = file.entries.iter().map(|entry| (entry.key.to_vec(), (entry.value.to_vec(), entry.is_leased)));
+        assert_eq!(found.collect::<Vec<_>>(), Vec::from_iter(entries), "{text:?}");
+        assert_eq!(file.prefix, Some(prefix));
+    }
+}
+
+#[test]
+fn a_dump_that_is_cut_off_anywhere_is_refused() {
+    for text in [Format::Yaml, Format::Json].map(example) {
+        for length in 0..text.trim_end().len() {
+            assert!(read(&text.as_bytes()[..length]).is_err(), "{length} bytes of {text}");
+        }
+    }
+}
+
+#[test]
+fn scalars_stay_as_typed() {
+    for typed in ["no", "010", "1.10", "~", "null", "0x1F", "1e3", "2026-01-02", "a#b", "C:\\new", "12:30"] {
+        assert_eq!(pairs(&format!("keys:\n  {typed}: {typed} # a comment\n")), format!("{typed}={typed}"));
+    }
+    assert_eq!(pairs("---\nkeys:\n  b: 'x #y' #z\n  a: !!str 1\n  c: \"\"\n...\n"), "a=1|b=x #y|c=");
+    assert_eq!(pairs("keys:\r  a: |\r    x #y\r    z\r  b: !!binary |\r    eH\r    k=\r"), "a=x #y\nz\n|b=xy");
+    assert_eq!(
+        pairs(r#" {"keys": {"a": 1.10, "b": 010, "c": true, "d": "\ud83d\ude00"}}"#),
+        "a=1.10|b=010|c=true|d=😀"
+    );
+}
+
+#[test]
+fn yaml_that_may_mean_something_else_is_refused_with_its_line() {
+    for (entry, part) in [
+        ("  b:", "has no value"),
+        ("  b: #fff", "has no value"),
+        ("  b: x #1", "# begins a comment"),
+        ("  b: é\t #1", "# begins a comment"),
+        ("  b: {\"c\": 1}", "a mapping or a list"),
+        ("  b: [1]", "a mapping or a list"),
+        ("  b:\n    c: 1", "a mapping or a list"),
+        ("  b: &x y", "anchors"),
+        ("  b: *x", "in quotes"),
+        ("  b: !x y", "is a tag"),
+        ("  b: !secret", "is a tag"),
+        ("  b: ! y", "is a tag"),
+        ("  b: >", "no indented lines"),
+        ("  b: !!binary x", "base64"),
+        ("  b: '!!binary AA=='", "within a string"),
+        ("  b: x\n    c:1", "continues on the next line"),
+        ("  b: \"x\n    c: y\"", "continues on the next line"),
+        ("  b: x: y", "in quotes"),
+        ("\tb: 1", "tab"),
+        ("  \u{a0}b: 1", "invisible"),
+        ("  b: \u{1}", "control character"),
+        ("  \"a\": 2", "also in line 2"),
+        ("  !!binary YQ==: 2", "also in line 2"),
+        ("  \"\": 2", "must not be empty"),
+        ("b: 1", "indent it"),
+        ("keys:", "occurs twice"),
+        ("---\nkeys:", "second document"),
+        ("complete: false", "complete: true"),
+    ] {
+        for line_break in ["\n", "\r\n"] {
+            assert_refused(format!("keys:\n  a: 1\n{entry}\n").replace('\n', line_break), 3, part);
+        }
+    }
+    assert_refused("keys:\n  a: 1\nleased:\n  a: 1\n", 4, "also in line 2");
+    assert_refused("complete: true\nkeys:\n  a: 1\n", 2, "must be the last line");
+    assert_refused("prefix: /a/\nkeys:\n  /b: 1\ncomplete: true\n", 3, "does not begin with");
+    assert_refused("# nothing\n", 1, "empty");
+}
+
+#[test]
+fn json_that_may_mean_something_else_is_refused_with_its_line() {
+    for (entry, part) in [
+        (r#""a": "2"}}"#, "also in line 1"),
+        (r#""b": null}}"#, "has no value"),
+        (r#""b": {"c": 1}}}"#, "a mapping or a list"),
+        (r#""b": no}}"#, "double quotes"),
+        (r#""b": "\ud83d"}}"#, "surrogate"),
+        (r#""b": "1" "c": "2"}}"#, "`,`"),
+        (r#"}}"#, "a name in double quotes"),
+        (r#""b": "1"}} {}"#, "text follows"),
+        (r#""b": "1"}"#, "cut off"),
+        (r#""b": "1"}, "count": 2}"#, "unknown"),
+    ] {
+        assert_refused(format!("{{\"keys\": {{\"a\": \"1\",\r\n{entry}"), 2, part);
+    }
+}
+
+#[test]
+fn other_encodings_are_refused() {
+    for mark in ["", "\u{feff}"] {
+        let text = format!("{mark}keys:\n  a: b\n");
+        assert_refused(text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(), 1, "UTF-16");
+        assert_refused(text.encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<_>>(), 1, "UTF-16");
+    }
+    assert_refused(b"keys:\n  a: b\n  c: gr\xf6\xdfe\n", 3, "UTF-8");
+}
+
+#[test]
+fn the_output_of_get_is_read_with_its_empty_values_and_leases() {
+    let get = |rest: &str| {
+        let kvs = r#"[{"key":"L2EvYzI=","version":1,"value":"MQ==","lease":7},{"key":"L2EvYzE=","mod_revision":2}]"#;
+        format!(r#"{{"header":{{"cluster_id":14841639068965178418,"revision":3}},"kvs":{kvs}{rest}}}"#)
+    };
+    assert_eq!(pairs(&get(r#","count":2"#)), "/a/c1=|/a/c2=1");
+    let file = read(get(r#","count":"2""#)).unwrap();
+    assert_eq!((file.incomplete, file.covered_prefix()), (None, &b"/a/c"[..]));
+    assert_eq!(file.entries.iter().map(|entry| entry.is_leased).collect::<Vec<_>>(), [false, true]);
+
+    for limited in [r#","more":true,"count":2"#, r#","count":3"#, ""] {
+        assert_eq!(read(get(limited)).unwrap().incomplete, Some(Incomplete::Limited));
+    }
+    assert_refused(r#"{"header":{},"kvs":[{"key":"YQ==","version":1}],"count":1}"#, 1, "--keys-only");
+    assert_refused(r#"{"header":{},"kvs":[{"key":"YQ==","value":""}],"count":1}"#, 1, "--keys-only");
+    assert_refused(r#"{"header":{},"count":1}"#, 1, "--count-only");
+    assert_refused(r#"{"kvs":[{"key":"YQ==","valeu":"YQ=="}]}"#, 1, "unknown or repeated");
+}
+
+#[test]
+fn only_a_whole_file_with_keys_allows_pruning() {
+    let incomplete = |text: &str| read(text).unwrap().incomplete;
+    assert_eq!(incomplete("keys:\n  a: 1\n"), Some(Incomplete::Unmarked));
+    assert_eq!(incomplete("keys:\n  a: 1\ncomplete: true"), None);
+    assert_eq!(incomplete(r#"{"keys": {"a": 1}}"#), None);
+    assert_eq!(incomplete(&Writer::new(Format::Yaml, b"a").finish()), Some(Incomplete::Empty));
+    assert_eq!(incomplete(r#"{"header":{"revision":1}}"#), Some(Incomplete::Empty));
+}
