@@ -22,6 +22,11 @@ impl Change {
     pub fn key(&self) -> &Bytes {
         &self.after.as_ref().or(self.before.as_ref()).expect("the key exists on one side").key
     }
+
+    /// The bytes that it adds to a txn, which has the key in a condition too.
+    pub fn size_bytes(&self) -> usize {
+        2 * self.key().len() + self.after.as_ref().map_or(0, |kv| kv.value.len())
+    }
 }
 
 /// The keys of a range that differ between two revisions, in order.

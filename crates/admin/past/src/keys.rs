@@ -71,10 +71,13 @@ impl Keys {
         }
     }
 
-    /// Takes the key that was peeked at.
+    /// Takes the next key.
     pub async fn next(&mut self) -> Result<Option<KeyValue>> {
         match self {
-            Keys::Cluster(listing) => Ok(listing.recv().await?),
+            Keys::Cluster(listing) => {
+                let revision = listing.revision();
+                listing.recv().await.map_err(Error::while_listing(revision))
+            }
             Keys::Archive(keys, _) => Ok(keys.pop_front()),
         }
     }

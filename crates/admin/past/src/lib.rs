@@ -15,4 +15,4 @@ pub use change::{Change, Changes};
 pub use error::{Error, Warn, Warning};
 pub use history::History;
 pub use keys::{Keys, Scope, describe, readable, warn_of_other_cluster};
-pub use write::{WriteError, Writer};
+pub use write::{WriteError, Writer, is_too_large};

@@ -2,6 +2,8 @@
 //!
 //! Each write is guarded by the revision that the preview has shown, so no concurrent change is overwritten.
 
+use std::iter::Peekable;
+
 use bytes::Bytes;
 use inspect::words::{count, grouped};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -49,6 +51,7 @@ pub struct Writer {
     /// Further conditions of every txn.
     guards: Vec<Compare>,
     applied: usize,
+    txns: usize,
     /// The end of `3 of 5 keys were reverted`.
     of_all: String,
     keys_max: usize,
@@ -58,12 +61,17 @@ impl Writer {
     /// For `keys` changes. Messages say that keys were `done`.
     pub fn new(client: Client, keys: usize, done: &str) -> Writer {
         let of_all = format!("of {} were {done}", count(keys as u64, "key"));
-        Writer { client, guards: Vec::new(), applied: 0, of_all, keys_max: TXN_KEYS_MAX }
+        Writer { client, guards: Vec::new(), applied: 0, txns: 0, of_all, keys_max: TXN_KEYS_MAX }
     }
 
     /// The number of changes that were made.
     pub fn applied(&self) -> usize {
         self.applied
+    }
+
+    /// The number of txns that have made them.
+    pub fn txns(&self) -> usize {
+        self.txns
     }
 
     /// Makes every later txn also require that `key` still has the version `seen`, or is still missing.
@@ -76,19 +84,50 @@ impl Writer {
         self.guards.clear();
     }
 
+    /// Takes the changes of the next txn, for a caller that cannot hold all of them at once.
+    pub fn batch(&self, changes: &mut Peekable<impl Iterator<Item = Change>>) -> Vec<Change> {
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        while batch.len() + self.guards.len() < self.keys_max
+            && let Some(change) = changes.next_if(|next| batch.is_empty() || bytes + next.size_bytes() <= TXN_BYTES_MAX)
+        {
+            bytes += change.size_bytes();
+            batch.push(change);
+        }
+        batch
+    }
+
+    /// Finds out whether the cluster accepts a batch from this user, and lowers the size of later batches to what it
+    /// accepts. Nothing is written: the txn has a condition that never holds, and zeros in place of the values.
+    pub async fn rehearse(&mut self, batch: &[Change]) -> Result<(), quorate_client::Error> {
+        let blank = |change: &Change| Change {
+            before: Some(KeyValue { key: change.key().clone(), mod_revision: -1, ..KeyValue::default() }),
+            after: change.after.clone().map(|kv| KeyValue { value: vec![0; kv.value.len()].into(), ..kv }),
+        };
+        let mut batch: Vec<Change> = batch.iter().map(blank).collect();
+        loop {
+            match self.client.txn(txn(&batch, &self.guards)).await {
+                Err(error) if batch.len() > 1 && is_too_large(&error) => {
+                    batch.truncate(batch.len() / 2);
+                    self.keys_max = batch.len() + self.guards.len();
+                }
+                result => return result.map(drop),
+            }
+        }
+    }
+
     /// Makes changes in their order, in as few txns as possible. `progress` gets a text before each txn.
     pub async fn write(&mut self, mut changes: &[Change], progress: &dyn Fn(String)) -> Result<(), WriteError> {
         while !changes.is_empty() {
-            let mut bytes = 0;
-            let fits = |change: &&Change| {
-                bytes += 2 * change.key().len() + change.after.as_ref().map_or(0, |kv| kv.value.len());
-                bytes <= TXN_BYTES_MAX
-            };
-            let keys = changes.iter().take(self.keys_max - self.guards.len()).take_while(fits).count().max(1);
+            let keys = self.batch(&mut changes.iter().cloned().peekable()).len();
             let done = format!("{} {}", grouped(self.applied as u64), self.of_all);
             progress(done.clone());
             match self.client.txn(txn(&changes[..keys], &self.guards)).await {
-                Ok(response) if response.succeeded => (self.applied, changes) = (self.applied + keys, &changes[keys..]),
+                Ok(response) if response.succeeded => {
+                    self.applied += keys;
+                    self.txns += 1;
+                    changes = &changes[keys..];
+                }
                 Ok(_) => return Err(WriteError::Conflict { done }),
                 // The server has lower limits.
                 Err(error) if keys > 1 && is_too_large(&error) => self.keys_max = keys / 2 + self.guards.len(),
@@ -100,7 +139,8 @@ impl Writer {
     }
 }
 
-fn is_too_large(error: &quorate_client::Error) -> bool {
+/// Whether a request exceeds a limit of the client or the cluster.
+pub fn is_too_large(error: &quorate_client::Error) -> bool {
     matches!(error.kind(), ErrorKind::TooManyOperations | ErrorKind::RequestTooLarge | ErrorKind::MessageTooLarge)
 }
 

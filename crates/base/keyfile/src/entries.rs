@@ -79,6 +79,11 @@ impl Entries {
         self.slots.iter().map(|slot| slot.entry(&self.chunks))
     }
 
+    /// The number of entries at the beginning whose keys satisfy a condition that no later key does.
+    pub fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
+        self.slots.partition_point(|slot| is_before(slot.entry(&self.chunks).key))
+    }
+
     /// Sorts by key, and equal keys by line.
     pub(crate) fn sort(&mut self) {
         self.slots.sort_unstable_by_key(|slot| (slot.entry(&self.chunks).key, slot.line));

@@ -154,10 +154,10 @@ pub fn unknown_command(program: &Program, word: &str) -> String {
 fn other_program(program: &Program, word: &str) -> Option<&'static str> {
     match (program.name, word) {
         ("etcdctl", "cluster" | "compare" | "dropped" | "export" | "import" | "salvage") => Some("etcdutl"),
-        (
-            "etcdutl",
-            "diff" | "doctor" | "events" | "history" | "migration" | "restore-namespace" | "revert" | "top",
-        ) => Some("etcdctl"),
+        ("etcdutl", "diff" | "doctor" | "history" | "migration" | "restore-namespace" | "revert" | "top") => {
+            Some("etcdctl")
+        }
+        ("etcdutl", "dump" | "edit" | "events" | "grep" | "load") => Some("etcdctl"),
         _ => None,
     }
 }

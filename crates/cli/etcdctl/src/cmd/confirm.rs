@@ -1,4 +1,4 @@
-//! The confirmation of previewed changes, and the advice after an interruption, for `revert` and `restore-namespace`.
+//! The confirmation of previewed changes, and the advice after an interruption.
 
 use clap::ArgMatches;
 use cmdline::confirm::ask;
@@ -9,16 +9,17 @@ use past::WriteError;
 use super::past_flags::TIME;
 
 /// The number of entries in a list of the preview, except in a dry run.
-const PREVIEW_MAX: usize = 20;
+pub const PREVIEW_MAX: usize = 20;
 
 /// A list of the preview. Each entry ends with a line break.
 pub fn excerpt(entries: impl ExactSizeIterator<Item = String>, is_dry: bool) -> String {
     let (all, shown) = (entries.len(), if is_dry { usize::MAX } else { PREVIEW_MAX });
-    let mut text: String = entries.take(shown).collect();
-    if all > shown {
-        text += &format!("Not shown: {} more. --dry-run shows all.\n", grouped((all - shown) as u64));
-    }
-    text
+    entries.take(shown).chain(not_shown(all.saturating_sub(shown))).collect()
+}
+
+/// The line that ends a list from which so many entries were left out.
+pub fn not_shown(entries: usize) -> Option<String> {
+    (entries > 0).then(|| format!("Not shown: {} more. --dry-run shows all.\n", grouped(entries as u64)))
 }
 
 /// Succeeds with `--yes`, or if the user at a terminal agrees.

@@ -19,12 +19,16 @@ mod diff;
 mod doctor;
 pub mod downgrade;
 mod du;
+mod dump;
+mod edit;
 pub mod elect;
 pub mod endpoint;
 mod events;
 pub mod get;
+mod grep;
 mod history;
 pub mod lease;
+mod load;
 pub mod lock;
 pub mod make_mirror;
 pub mod member;
@@ -41,6 +45,7 @@ pub mod snapshot;
 mod top;
 pub mod txn;
 pub mod user;
+mod v2_nodes;
 pub mod version;
 mod waiter;
 pub mod watch;
@@ -74,6 +79,10 @@ const GROUPS: &[Group] = &[
             compaction::COMMAND,
             watch::COMMAND,
             lease::COMMAND,
+            dump::COMMAND,
+            load::COMMAND,
+            edit::COMMAND,
+            grep::COMMAND,
         ],
     },
     Group {
@@ -148,6 +157,10 @@ async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> 
         ["txn"] => txn::run(matches).await,
         ["compaction"] => compaction::run(matches).await,
         ["watch"] => watch::run(matches).await,
+        ["dump"] => dump::run(matches).await,
+        ["load"] => load::run(matches).await,
+        ["edit"] => edit::run(matches).await,
+        ["grep"] => grep::run(matches).await,
         ["lease", "grant"] => lease::grant(matches).await,
         ["lease", "revoke"] => lease::revoke(matches).await,
         ["lease", "timetolive"] => lease::time_to_live(matches).await,

@@ -8,12 +8,15 @@ use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
-use past::{Scope, Warning};
+use past::{Keys, Scope, Warning};
 use syntax::go;
 
+use crate::global::Session;
 use crate::print::keys::argument;
 
 pub const TIME: Flag = Flag::text("time", "", "With --archive: the time to return to, in place of --rev");
+pub const READ_REV: Flag = Flag::int("rev", "The revision to read (default: the newest one)");
+pub const READ_TIME: Flag = Flag { help: "With --archive: the time to read, in place of --rev", ..TIME };
 
 /// The value of a flag that takes a revision, or with `--archive` also a time.
 pub fn target(flag: &Flag, matches: &ArgMatches) -> Result<Option<Target>> {
@@ -60,6 +63,32 @@ pub async fn source(matches: &ArgMatches, progress: &Progress) -> Result<Option<
     let (location, options) = (ARCHIVE.value(matches), archive_flags::options(matches, progress)?);
     archive_flags::record(matches);
     Ok(Some(Source::open(&location, archive_flags::credentials(matches), options).await?))
+}
+
+/// A session that logs in unless all is read from `--archive`.
+pub async fn reading_session(matches: &ArgMatches) -> Result<Session> {
+    if ARCHIVE.is_given(matches) { Session::without_login(matches, &[]).await } else { Session::open(matches).await }
+}
+
+/// The keys with a prefix, in the state that [`READ_REV`], [`READ_TIME`] and `--archive` name.
+pub async fn read_prefix(session: &Session, matches: &ArgMatches, prefix: &[u8], progress: &Progress) -> Result<Keys> {
+    let target = revision_or_time(&READ_REV, matches)?.filter(|target| *target != Target::Revision(0));
+    if matches!(target, Some(Target::Revision(..0))) {
+        return Err(Failure::arguments("--rev must not be negative"));
+    }
+
+    let client = session.timed();
+    let range = Scope::Prefix.range(prefix);
+    let keys = match (source(matches, progress).await?, target) {
+        (Some(mut source), _) => Keys::archived(&mut source, &range, target.unwrap_or(Target::Newest), &warn).await,
+        (None, Some(Target::Revision(revision))) => {
+            let readable = past::readable(&client, prefix, Scope::Prefix, revision).await;
+            readable.map_err(|error| unreadable(error, prefix, Scope::Prefix, &READ_REV))?;
+            Keys::list(&client, &range, revision).await
+        }
+        (None, _) => Keys::list(&client, &range, 0).await,
+    };
+    Ok(keys?)
 }
 
 /// [`Scope::Prefix`] if the switch is on.

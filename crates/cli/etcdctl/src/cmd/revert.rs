@@ -1,7 +1,5 @@
 //! `revert`: puts a key or a prefix back as it was at a revision.
 
-mod v2;
-
 use std::collections::BTreeMap;
 
 use archive::read::{Point, Source, Target};
@@ -23,6 +21,7 @@ use super::confirm::{again, confirm, excerpt, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
 use super::past_flags::{self, TIME, history_command, scope, unreadable, warn};
+use super::v2_nodes;
 use crate::global::{Session, record_connection};
 use crate::print::keys::{change_json, change_text};
 
@@ -229,8 +228,8 @@ async fn plan(
         };
         return Err(Failure::new(Exit::Error, text));
     }
-    plan.expired_nodes = v2::drop_ended_ttls(&mut plan.changes, is_prefix);
-    plan.warnings = v2::warnings(client, &plan.changes).await?;
+    plan.expired_nodes = v2_nodes::drop_ended_ttls(&mut plan.changes, is_prefix);
+    plan.warnings = v2_nodes::warnings(client, &plan.changes).await?;
     Ok(plan)
 }
 

@@ -1,4 +1,4 @@
-//! Keys, values and their changes as text, for `du`, `top`, `history`, `diff` and `revert`.
+//! Keys, values and their changes as text, for the commands that etcd's etcdctl does not have.
 //!
 //! Control characters are always escaped, also in a pipe. JSON has the exact bytes.
 
@@ -66,7 +66,8 @@ pub fn binary(value: &[u8]) -> String {
     )
 }
 
-fn kind(change: &Change) -> &'static str {
+/// `created`, `deleted` or `changed`.
+pub fn kind(change: &Change) -> &'static str {
     match (&change.before, &change.after) {
         (None, _) => "created",
         (_, None) => "deleted",

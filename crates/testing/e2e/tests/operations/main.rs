@@ -3,6 +3,7 @@
 #![cfg_attr(not(feature = "all"), allow(dead_code, unused_imports, reason = "clippy checks with the feature"))]
 
 mod archive;
+mod dump;
 mod guide;
 mod import;
 mod inspect;

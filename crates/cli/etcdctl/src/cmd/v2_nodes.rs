@@ -1,6 +1,6 @@
 //! Finds the changes that clients of API version 2 would not see as intended.
 //!
-//! A missing directory only causes a warning. A revert writes no key that the command line does not name.
+//! A missing directory only causes a warning. `revert` and `load` write no key that the user has not named.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -70,7 +70,7 @@ pub async fn warnings(client: &Client, changes: &[Change]) -> Result<Vec<String>
     Ok(warnings)
 }
 
-/// The warning for the directory of a reverted node, unless it exists.
+/// The warning for the directory of a written node, unless it exists.
 async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<String>> {
     let etcdctl = crate::advice::version_2();
     let (mut state, mut remedy) = ("does not exist", "Run".to_owned());
@@ -89,7 +89,7 @@ async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<S
         break;
     }
     Ok(Some(format!(
-        "the v2 directory {} {state}. Without it, the reverted nodes are not listed. {remedy} \
+        "the v2 directory {} {state}. Without it, the written nodes are not listed. {remedy} \
          `{etcdctl} mkdir {}`",
         name(directory.text()),
         argument(directory.text()),

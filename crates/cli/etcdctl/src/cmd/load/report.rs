@@ -1,0 +1,101 @@
+//! What `load` prints: the preview and the outcome.
+
+use cmdline::fail::Result;
+use cmdline::out;
+use inspect::words::{count, grouped};
+use past::{Change, Writer};
+use serde_json::json;
+
+use super::plan::{Counts, Plan};
+use crate::cmd::confirm::{PREVIEW_MAX, not_shown};
+use crate::print::keys::{base64, change_text, kind};
+
+/// Output is written in pieces of this size.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// Prints changes while they are found, because their earlier values are not kept.
+pub struct Preview {
+    view: k8s::View,
+    is_json: bool,
+    shown: usize,
+    shown_max: usize,
+    text: String,
+}
+
+impl Preview {
+    pub fn new(view: k8s::View, is_dry: bool, is_json: bool) -> Preview {
+        let shown_max = if is_dry { usize::MAX } else { PREVIEW_MAX };
+        Preview { view, is_json, shown: 0, shown_max, text: String::new() }
+    }
+
+    pub fn show(&mut self, change: &Change) -> Result<()> {
+        if self.is_json || self.shown == self.shown_max {
+            return Ok(());
+        }
+        self.shown += 1;
+        self.text += &change_text(change, Some(self.view));
+        write_piece(&mut self.text)
+    }
+
+    /// Prints the summary.
+    pub fn finish(self, plan: &Plan, is_atomic: bool) -> Result<()> {
+        if self.is_json {
+            return Ok(());
+        }
+        let Counts { created, changed, deleted, unchanged, protected, without_lease, expired } = plan.counts;
+        let mut text = self.text;
+        text.extend(not_shown(plan.len() - self.shown));
+
+        let [created, changed, deleted, unchanged] = [created, changed, deleted, unchanged].map(grouped);
+        text += &match plan.len() {
+            0 => format!("Nothing to change. Unchanged: {unchanged}.\n"),
+            _ => format!("To create: {created}. To change: {changed}. To delete: {deleted}. Unchanged: {unchanged}.\n"),
+        };
+        for (keys, noun, reason) in [
+            (protected, "key", "with a lease. --leased changes and prunes such keys."),
+            (
+                without_lease,
+                "missing key",
+                "that had a lease. --lease ID creates such keys; the ID 0 makes them permanent.",
+            ),
+            (expired, "v2 node", "that would have expired."),
+        ] {
+            text.extend((keys > 0).then(|| format!("Skipped: {} {reason}\n", count(keys, noun))));
+        }
+        if !is_atomic {
+            text += "These changes do not fit one transaction, so the load is not atomic. It can be repeated.\n";
+        }
+        out::write(text.as_bytes())
+    }
+}
+
+fn write_piece(text: &mut String) -> Result<()> {
+    if text.len() < PIECE_BYTES { Ok(()) } else { out::write(std::mem::take(text).as_bytes()) }
+}
+
+pub fn outcome(writer: &Writer, undo: Option<&str>) -> Result<()> {
+    let Some(undo) = undo else { return Ok(()) };
+    if writer.applied() > 0 {
+        let keys = count(writer.applied() as u64, "key");
+        out::line(&format!("Loaded {keys} in {}.", count(writer.txns() as u64, "transaction")))?;
+    }
+    out::line(&format!("To undo it, run `{undo}`. Its preview also lists what others have changed there since."))
+}
+
+/// All of the output for a program. It has no values, so that it can go into the log of a job.
+pub fn json(plan: &Plan, writer: &Writer, is_atomic: bool, undo: Option<&str>) -> Result<()> {
+    let Counts { created, changed, deleted, unchanged, protected, without_lease, expired } = plan.counts;
+    let summary = json!({
+        "revision": plan.revision, "created": created, "changed": changed, "deleted": deleted, "unchanged": unchanged,
+        "skipped": protected + without_lease + expired, "applied": writer.applied(),
+        "atomic": is_atomic && writer.txns() <= 1, "undo": undo,
+    });
+
+    let mut text = r#"{"changes":["#.to_owned();
+    for (at, change) in plan.changes().enumerate() {
+        text += if at == 0 { "" } else { "," };
+        text += &json!({ "key": base64(change.key()), "change": kind(&change) }).to_string();
+        write_piece(&mut text)?;
+    }
+    out::line(&format!("{text}],{}", &summary.to_string()[1..]))
+}
