@@ -170,8 +170,14 @@ impl Bucket {
                 builder.build().map(|store| erased(store.clone(), store))
             }
         };
-        let (objects, pages, singly) =
-            stores.map_err(|error| Error::Argument(format!("the variables {family}* are invalid: {error}")))?;
+        let (objects, pages, singly) = stores.map_err(|error| match service {
+            // The error may quote the key, and `doctor` shows it to every user.
+            Service::Google => Error::Argument(format!(
+                "the variables {family}* are invalid: {keys} must be the path of a readable file with the key of a \
+                 service account, and only one variable may give a key"
+            )),
+            _ => Error::Argument(format!("the variables {family}* are invalid: {error}")),
+        })?;
         Ok(Bucket {
             prefix: if prefix.as_ref().is_empty() { String::new() } else { format!("{prefix}/") },
             objects: Arc::new(PrefixStore::new(objects, prefix.clone())),
