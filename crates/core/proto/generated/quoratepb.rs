@@ -441,7 +441,6 @@ pub mod recorded_event {
         AlarmCleared = 25,
         /// `detail` is the kind of the repair.
         Repaired = 26,
-        /// `detail` is the failure.
         BackupFailed = 27,
     }
     impl Kind {

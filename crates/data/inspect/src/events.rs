@@ -2,6 +2,7 @@
 
 mod causes;
 mod elections;
+mod ending;
 mod others;
 mod records;
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub fn of_span(samples: impl Iterator<Item = Sample>, now: f64, seconds: u32) ->
     let recent = samples.filter(|sample| sample.time > now - f64::from(seconds));
     let average = |group: Vec<Sample>| {
         let total: f64 = group.iter().map(|sample| sample.seconds).sum();
-        combine(&group, |sample| sample.seconds / total, step(seconds))
+        combine(&group, |sample| sample.seconds / total)
     };
     grouped(recent, seconds).map(average).collect()
 }
@@ -44,7 +44,7 @@ pub fn merge(members: &[MemberSurvey], seconds: u32) -> Vec<Sample> {
         let samples = observation.record.iter().flat_map(|record| &record.samples);
         samples.map(move |sample| Sample { time: sample.time + correction, ..*sample })
     });
-    grouped(samples, seconds).map(|group| combine(&group, |_| 1.0, step(seconds))).collect()
+    grouped(samples, seconds).map(|group| combine(&group, |_| 1.0)).collect()
 }
 
 /// The length of each sample in a span.
@@ -61,8 +61,8 @@ fn grouped(samples: impl Iterator<Item = Sample>, seconds: u32) -> impl Iterator
 }
 
 /// Adds the rates up with these weights, and takes the largest of everything else.
-fn combine(group: &[Sample], weight: impl Fn(&Sample) -> f64, seconds: f64) -> Sample {
-    let mut combined = Sample { seconds, ..Sample::default() };
+fn combine(group: &[Sample], weight: impl Fn(&Sample) -> f64) -> Sample {
+    let mut combined = Sample::default();
     let mut sum = Rates::default();
     for sample in group {
         let rates = sample.rates.unwrap_or_default();
@@ -76,7 +76,9 @@ fn combine(group: &[Sample], weight: impl Fn(&Sample) -> f64, seconds: f64) -> S
         combined.size_bytes = combined.size_bytes.max(sample.size_bytes);
         combined.size_in_use_bytes = combined.size_in_use_bytes.max(sample.size_in_use_bytes);
     }
-    Sample { rates: Some(sum), ..combined }
+
+    let start = group.iter().map(|sample| sample.time - sample.seconds).fold(combined.time, f64::min);
+    Sample { seconds: combined.time - start, rates: Some(sum), ..combined }
 }
 
 #[cfg(test)]
@@ -98,6 +100,7 @@ mod tests {
         let merged = merge(&vec![MemberSurvey { observation, ..MemberSurvey::default() }; 3], 86_400);
         let rates: Vec<Rates> = merged.iter().filter_map(|sample| sample.rates).collect();
         assert_eq!(rates.len(), 360);
+        assert!(merged.iter().all(|sample| sample.seconds == 240.0));
         assert!(rates.iter().all(|it| it.writes == 24.0));
         assert_eq!(rates.iter().filter(|it| it.sync_p99 == 2.0).count(), 1);
     }

@@ -77,7 +77,7 @@ pub(crate) fn record_report(handle: &Handle, report: &ReportBackupRequest) {
     }
 }
 
-/// Adds an event if `failure` is not empty, unless it continues an earlier one.
+/// Adds an event if `failure` is not empty, unless it continues an earlier one. The text may quote a credential.
 fn record_failure(handle: &Handle, known: &mut Known, failure: &str) {
     if failure.is_empty() {
         return;
@@ -85,7 +85,7 @@ fn record_failure(handle: &Handle, known: &mut Known, failure: &str) {
 
     let previous = known.failed.replace(Instant::now());
     if known.own.failure.is_empty() && previous.is_none_or(|at| at.elapsed() >= REPORT_LIFETIME) {
-        handle.events().add(Event::new(Kind::BackupFailed).with_detail(failure));
+        handle.events().add(Event::new(Kind::BackupFailed));
     }
 }
 

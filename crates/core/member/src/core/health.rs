@@ -155,9 +155,11 @@ impl Health {
         self.peers_silent_for(self.scale.election, raft)
     }
 
-    /// The same for half that time.
+    /// The voters that have answered none for half that time.
     pub fn late_peers(&self, raft: &Raft) -> Vec<MemberId> {
-        self.peers_silent_for(self.scale.election / 2, raft)
+        let mut late = self.peers_silent_for(self.scale.election / 2, raft);
+        late.retain(|id| self.peers[id].is_voter);
+        late
     }
 
     fn peers_silent_for(&self, time: Ticks, raft: &Raft) -> Vec<MemberId> {

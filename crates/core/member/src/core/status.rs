@@ -44,7 +44,7 @@ pub struct Status {
     pub store_wait: u64,
     /// On a leader: the members that have answered no heartbeat for an election timeout. They may be connected.
     pub silent_peers: Vec<MemberId>,
-    /// The same for half that time. A leader without a quorum steps down before they count as silent.
+    /// The voters that have answered none for half that time. A leader may step down before they count as silent.
     pub late_peers: Vec<MemberId>,
     /// The members whose connections are closed and refused.
     pub down_peers: Vec<MemberId>,

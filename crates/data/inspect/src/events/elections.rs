@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use proto::quoratepb::Event;
 use proto::quoratepb::finding::Severity;
 use proto::quoratepb::recorded_event::Kind;
+use proto::quoratepb::{Event, RecordedEvent};
 
-use super::causes::{Ending, Term};
-use super::records::{Records, peer};
+use super::ending::{Ending, Term};
+use super::records::{Records, is_start, peer};
 use crate::words::duration;
 
 pub(crate) const CHANGED: &str = "leader-changed";
@@ -20,23 +20,22 @@ pub(super) struct Leadership {
     leader: u64,
     /// When a member has first known the leader.
     time: f64,
-    /// `None` while the leader is in office.
+    /// `None` unless a later leader is known.
     pub ending: Option<Ending>,
 }
 
 /// The known terms with a leader, in order.
 pub(super) fn changes(records: &Records) -> Vec<Leadership> {
-    let mut firsts = BTreeMap::new();
+    let mut firsts = BTreeMap::<u64, &RecordedEvent>::new();
     for event in records.all().into_iter().filter(|it| it.kind() == Kind::LeaderKnown) {
         firsts.entry(event.term).or_insert(event);
     }
 
     let last = firsts.keys().next_back().copied();
-    let leadership = |(&term, &event)| {
+    let leadership = |(&term, event): (&u64, &&RecordedEvent)| {
         let leader = peer(event);
-        let has_ended = Some(term) != last || !records.has_leader;
         let successor = firsts.get(&term.saturating_add(1)).map(|next| peer(next));
-        let ending = has_ended.then(|| Term::new(records, term, leader).ending(successor));
+        let ending = (Some(term) != last).then(|| Term::new(records, term, leader).ending(successor));
         Leadership { term, leader, time: event.time, ending }
     };
     firsts.iter().map(leadership).collect()
@@ -49,27 +48,14 @@ pub(super) fn events(records: &Records, terms: &[Leadership]) -> Vec<Event> {
         let kind = "leader-elected".to_owned();
         Event { time: it.time, kind, member: leader.clone(), summary, leader, term: it.term, ..Event::default() }
     });
-    let ends = terms.iter().enumerate().filter_map(|(at, old)| end(records, old, terms.get(at + 1)));
-    first.into_iter().chain(ends).collect()
+    let changes = terms.windows(2).filter_map(|pair| change(records, &pair[0], &pair[1]));
+    let loss = terms.last().filter(|_| !records.has_leader).map(|last| loss(records, last));
+    first.into_iter().chain(changes).chain(loss).collect()
 }
 
-fn end(records: &Records, old: &Leadership, new: Option<&Leadership>) -> Option<Event> {
+fn change(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event> {
     let ending = old.ending.as_ref()?;
     let member = records.name(old.leader);
-    let mut evidence = ending.evidence.clone();
-    let mut event = Event { member: member.clone(), cause: ending.cause.label().to_owned(), ..Event::default() };
-
-    let Some(new) = new else {
-        event.set_severity(Severity::Critical);
-        return Some(Event {
-            time: ending.time.unwrap_or(records.now),
-            kind: "leader-lost".to_owned(),
-            summary: format!("{member} is no longer the leader, and there is no new one: {}", ending.text),
-            evidence: evidence.join("; "),
-            ..event
-        });
-    };
-
     let leader = records.name(new.leader);
     let change = match ending.target {
         Some(target) if target == new.leader => format!("{member} handed over to {leader}"),
@@ -77,17 +63,55 @@ fn end(records: &Records, old: &Leadership, new: Option<&Leadership>) -> Option<
         None if old.leader == new.leader => format!("{leader} was elected again"),
         None => format!("{leader} replaced {member} as the leader"),
     };
-    let outage = ending.time.map(|lost| new.time - lost).filter(|seconds| *seconds >= OUTAGE_SECONDS_MIN);
-    evidence.extend(outage.map(|seconds| format!("there was no leader for {}", duration(seconds))));
 
-    event.set_severity(if ending.cause.is_intended() { Severity::Note } else { Severity::Warning });
+    let outage = ending.time.map(|lost| new.time - lost).filter(|seconds| *seconds >= OUTAGE_SECONDS_MIN);
+    let between = match may_hide_leaders(records, old.term, new.term) {
+        true => Some(format!("the records may lack leaders between the terms {} and {}", old.term, new.term)),
+        false => outage.map(|seconds| format!("there was no leader for {}", duration(seconds))),
+    };
+
     Some(Event {
         time: new.time,
         kind: CHANGED.to_owned(),
+        severity: if ending.cause.is_intended() { Severity::Note } else { Severity::Warning }.into(),
+        member,
         summary: format!("{change}: {}", ending.text),
-        evidence: evidence.join("; "),
+        cause: ending.cause.label().to_owned(),
+        evidence: ending.evidence.iter().cloned().chain(between).collect::<Vec<_>>().join("; "),
         leader,
         term: new.term,
-        ..event
     })
+}
+
+/// Whether terms were skipped while no majority was recording. Usually their elections have just failed.
+fn may_hide_leaders(records: &Records, old: u64, new: u64) -> bool {
+    let covering = records.by_member.keys().filter_map(|id| records.covering(*id, old));
+    let running =
+        covering.filter(|record| !record.events.iter().any(|it| is_start(it) && (old..=new).contains(&it.term)));
+    new - old > 1 && !records.is_majority(running.count())
+}
+
+/// The last known leader, which none of the members that have answered has now.
+fn loss(records: &Records, last: &Leadership) -> Event {
+    let member = records.name(last.leader);
+    let term = Term::new(records, last.term, last.leader);
+    let too_few = "too few members answer to tell whether there is";
+    let (state, ending) = if records.has_majority {
+        (format!("{member} is no longer the leader, and there is no new one"), term.ending(None))
+    } else if term.has_own_end() {
+        (format!("{member} is no longer the leader, and {too_few} a new one"), term.ending(None))
+    } else {
+        (format!("contact with the leader {member} is lost, and {too_few} a leader"), term.doubtful_ending())
+    };
+
+    Event {
+        time: ending.time.unwrap_or(records.now),
+        kind: "leader-lost".to_owned(),
+        severity: Severity::Critical.into(),
+        member,
+        summary: format!("{state}: {}", ending.text),
+        cause: ending.cause.label().to_owned(),
+        evidence: ending.evidence.join("; "),
+        ..Event::default()
+    }
 }

@@ -6,7 +6,7 @@ use proto::quoratepb::finding::Severity::{self, Critical, Note, Warning};
 use proto::quoratepb::recorded_event::Kind;
 use proto::quoratepb::{Event, RecordedEvent};
 
-use super::causes::handover_reason;
+use super::causes::{Cause, handover_reason};
 use super::elections::Leadership;
 use super::records::{Records, peer};
 use crate::words::duration;
@@ -25,7 +25,9 @@ pub(super) fn events(records: &Records, terms: &[Leadership]) -> Vec<Event> {
     let handed_over: BTreeSet<u64> = terms.iter().filter(has_handed_over).map(|it| it.term).collect();
 
     let mut all = records.all();
-    all.retain(|it| it.kind() != Kind::HandoverBegun || !handed_over.contains(&it.term));
+    // When all members stop, none takes over. The change of leader tells that.
+    let is_told = |it: &RecordedEvent| handed_over.contains(&it.term) || it.detail == Cause::Shutdown.label();
+    all.retain(|it| it.kind() != Kind::HandoverBegun || !is_told(it));
     join(all).iter().filter_map(|shared| describe(records, shared)).collect()
 }
 
@@ -80,8 +82,10 @@ fn describe(records: &Records, Shared { event, members }: &Shared<'_>) -> Option
         Kind::PeerLost if detail.is_empty() => ("peer-lost", Warning, format!("{me} lost contact with {other}")),
         Kind::PeerLost => ("peer-lost", Warning, format!("{me} lost contact with {other}: {detail}")),
         Kind::PeerBack => ("peer-back", Note, format!("{me} reached {other} again")),
-        Kind::SlowLog => ("slow-disk", Warning, format!("{me} waited {time} for a sync of its write-ahead log")),
-        Kind::SlowStore => ("slow-disk", Warning, format!("{me} waited {time} for its store")),
+        Kind::SlowLog => {
+            ("slow-disk", Warning, format!("{me} waited at least {time} for a sync of its write-ahead log"))
+        }
+        Kind::SlowStore => ("slow-disk", Warning, format!("{me} waited at least {time} for its store")),
         Kind::DiskFull => ("disk-full", Critical, format!("the disk of {me} is full")),
         Kind::DiskFreed => ("disk-freed", Note, format!("the disk of {me} has free space again")),
         Kind::MemberAdded => ("member-added", Note, format!("{other} was added at {detail}")),
@@ -94,9 +98,11 @@ fn describe(records: &Records, Shared { event, members }: &Shared<'_>) -> Option
             ("repaired", Critical, format!("{me} may have lost acknowledged writes with the end of its log"))
         }
         Kind::Repaired => ("repaired", Warning, format!("{me} repaired its data ({detail})")),
-        Kind::BackupFailed => {
-            ("backup-failed", Warning, format!("the backup began to fail, as {me} reports: {detail}"))
-        }
+        Kind::BackupFailed => (
+            "backup-failed",
+            Warning,
+            format!("the backup began to fail, as {me} reports; the archiver's log has the cause"),
+        ),
         Kind::Unknown
         | Kind::LeaderKnown
         | Kind::LeaderDown

@@ -35,13 +35,18 @@ pub(super) struct Records {
     pub now: f64,
     /// Whether a member has a leader now.
     pub has_leader: bool,
+    /// Whether a majority of the voters has answered.
+    pub has_majority: bool,
+    voters: usize,
     names: BTreeMap<u64, String>,
 }
 
 impl Records {
     pub fn of(members: &[MemberSurvey]) -> Records {
         let judged = judged(members.iter().filter_map(|member| member.observation.as_ref()));
-        let mut records = Records::default();
+        let voters = || members.iter().filter(|member| !member.is_learner);
+        let mut records = Records { voters: voters().count(), ..Records::default() };
+        records.has_majority = records.is_majority(voters().filter(|member| member.observation.is_some()).count());
         for member in members {
             records.names.insert(member.id, member.name.clone());
 
@@ -71,6 +76,16 @@ impl Records {
         self.by_member.entry(event.member).or_default().events.push(event);
     }
 
+    /// The record of a member, if it has known the leader of this term. It may have run another program then.
+    pub fn covering(&self, id: u64, term: u64) -> Option<&Record> {
+        self.by_member.get(&id).filter(|record| record.in_term(term, &[Kind::LeaderKnown]).next().is_some())
+    }
+
+    /// Whether so many members are a majority of today's voters.
+    pub fn is_majority(&self, count: usize) -> bool {
+        2 * count > self.voters
+    }
+
     /// The events of all members, by time.
     pub fn all(&self) -> Vec<&RecordedEvent> {
         let mut all: Vec<_> = self.by_member.values().flat_map(|record| &record.events).collect();
@@ -88,6 +103,10 @@ impl Records {
         names.sort();
         list(&names)
     }
+}
+
+pub(super) fn is_start(event: &RecordedEvent) -> bool {
+    matches!(event.kind(), Kind::Started | Kind::StartedAfterCrash)
 }
 
 /// The member that an event is about, or 0.

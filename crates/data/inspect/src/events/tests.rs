@@ -60,6 +60,12 @@ fn each_cause_needs_its_evidence() {
         ("removed", [MISSING, "9 MEMBER_REMOVED 2 1, 10 LEADER_DOWN 2 1", down]),
         ("pause", ["20 DEPOSED 2, 20.1 PAUSED 3 - 10", silent, outvoted]),
         ("pause", ["20 PAUSED 2 - 10, 20 STOPPED 2", silent, outvoted]),
+        ("shutdown", ["10 PAUSED 2 - 3, 10.5 STOPPED 2", down, down]),
+        ("unknown", ["7 PAUSED 2 - 0.9, 11 QUORUM_LOST 2 23", silent, silent]),
+        ("unknown", ["9 PAUSED 2 - 0.9, 12 DEPOSED 2 23", silent, silent]),
+        ("no-quorum", ["9 PAUSED 2 - 0.9, 11 QUORUM_LOST 2 23", "11 STARTED_AFTER_CRASH 2", "10 STOPPED 2"]),
+        ("followers-stopped", [cut_off, "9 STOPPED 2, 11 STARTED 2", "10 STOPPED 2"]),
+        ("no-quorum", [cut_off, "3 STOPPED 2, 4 STARTED 2, 4 LEADER_KNOWN 2 1", "10 STOPPED 2"]),
         ("partition", [cut_off, silent, outvoted]),
         ("partition", [cut_off, down, down]),
         ("partition", ["", down, down]),
@@ -107,6 +113,29 @@ fn what_several_members_have_seen_is_one_event() {
         "m2 and m3 reached m1 again",
     ];
     assert_eq!(listed.iter().map(|it| &it.summary).collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn a_member_that_is_cut_off_claims_no_outage() {
+    let mut members = survey([MISSING, "10 LEADER_DOWN 2 1", MISSING]);
+    members[1].observation.as_mut().unwrap().has_leader = false;
+    let [loss] = &events(&members, 95).events[..] else { panic!("one event") };
+    assert_eq!([&loss.kind, &loss.cause], ["leader-lost", "unknown"]);
+    assert!(loss.summary.starts_with("contact with the leader m1 is lost, and too few members answer"));
+}
+
+#[test]
+fn an_outage_begins_when_the_leader_loses_its_quorum() {
+    let evidence = change(["8 QUORUM_LOST 2 23", "7 STOPPED 2, 11 STARTED 2", "1 LEADER_SILENT 2 1"]).evidence;
+    assert!(evidence.ends_with("m2 was stopped; there was no leader for 4.0 s"), "{evidence}");
+}
+
+#[test]
+fn a_term_that_a_member_has_led_with_another_program_is_not_judged_by_its_record() {
+    let follower = "5 LEADER_KNOWN 4 1, 10 LEADER_SILENT 4 1, 12 LEADER_KNOWN 5 2";
+    let listed = events(&survey(["20 STARTED_AFTER_CRASH 4", follower, MISSING]), 99).events;
+    assert!(listed[0].evidence.ends_with("the records may lack leaders between the terms 2 and 4"));
+    assert!(listed[1].evidence.contains("the record of m1 is not available"));
 }
 
 #[test]

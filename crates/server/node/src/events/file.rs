@@ -37,6 +37,12 @@ pub fn append(path: &Path, events: &[RecordedEvent]) -> io::Result<()> {
     write(OpenOptions::new().append(true).create(true), path, events).map(drop)
 }
 
+/// Damages the last line, which needs no free space. The next start then knows that events may be missing.
+pub fn mark_incomplete(path: &Path) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    file.set_len(file.metadata()?.len().saturating_sub(1))
+}
+
 /// Replaces the file atomically.
 pub fn replace(path: &Path, events: &[RecordedEvent]) -> io::Result<()> {
     let new = path.with_extension("tmp");

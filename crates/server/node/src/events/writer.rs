@@ -81,6 +81,8 @@ fn drive(recorder: &Recorder, path: &Path) {
         let saved = if appends_to.is_some() { file::append(path, &events) } else { file::replace(path, &events) };
         if let Some(error) = saved.as_ref().err().filter(|_| !is_failing) {
             tracing::warn!(%error, "cannot write {}; a restart may forget the latest events", file::PATH);
+            // Otherwise a stop that cannot be written would look like a crash.
+            let _ = file::mark_incomplete(path);
         }
         is_failing = saved.is_err();
         lines = saved.ok().map(|()| appends_to.unwrap_or(0) + events.len());
@@ -133,6 +135,18 @@ mod tests {
         fs::write(&path, &text[..text.len() - 3]).unwrap();
         assert_eq!(run(&path, &[])[3..], [Kind::StartedAfterCrash, Kind::Started]);
         assert!(!file::read(&path).is_damaged, "the file was replaced");
+    }
+
+    #[test]
+    fn a_stop_that_cannot_be_written_is_no_crash() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("events");
+        run(&path, &[Kind::DiskFull]);
+
+        // So many events are saved by replacing the file, which fails.
+        fs::create_dir(path.with_extension("tmp")).unwrap();
+        run(&path, &[[Kind::Paused; EVENTS_PER_KIND_MAX].as_slice(), &[Kind::Stopped]].concat());
+        assert_eq!(run(&path, &[]), [Kind::Started, Kind::Started]);
     }
 
     #[test]

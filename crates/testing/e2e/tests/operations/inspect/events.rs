@@ -11,6 +11,10 @@ use testkit::{Cluster, Member, until};
 
 const RECORD: &str = "member/events";
 
+fn record(member: &Member) -> String {
+    fs::read_to_string(member.data.join(RECORD)).expect("a record")
+}
+
 async fn events(member: &Member, flags: &str) -> Vec<Value> {
     let ran = etcdctl(member, format!("events -w json {PATIENT} {flags}").trim()).await;
     ran.json()["events"].as_array().expect("a list").clone()
@@ -94,11 +98,11 @@ async fn any_user_gets_the_events_without_a_quorum_and_they_have_no_secret() {
     cluster.members[2].crash();
 
     let survivor = &cluster.members[1];
-    let lost = listed(survivor, "--user=friend:f --command-timeout=10s", "m1 is no longer the leader").await;
-    assert_eq!([&lost["kind"], &lost["cause"]], ["leader-lost", "down"]);
+    let lost = listed(survivor, "--user=friend:f --command-timeout=10s", "contact with the leader m1 is lost").await;
+    assert_eq!(lost["evidence"], "m2 saw m1 close its connections and refuse new ones");
     etcdctl(survivor, &format!("events {PATIENT}")).await.expect(1, &["no member has given its record", "--user"]);
     etcdctl(survivor, &format!("events {PATIENT} --user=friend:wrong")).await.expect(2, &["authentication failed"]);
-    assert!(!fs::read_to_string(survivor.data.join(RECORD)).unwrap().contains("secret"));
+    assert!(!record(survivor).contains("secret"));
 }
 
 #[tokio::test]
@@ -121,11 +125,13 @@ async fn members_alarms_backups_and_pauses_are_recorded() {
     etcdctl(member, "alarm disarm").await.expect(0, &[]);
     listed(member, "", "the alarm CORRUPT was cleared for m1").await;
 
-    for failure in ["the bucket is full", "the bucket is still full"] {
+    for failure in ["the key secret is wrong", "the key secret is still wrong"] {
         let report = ReportBackupRequest { failure: failure.to_owned(), ..ReportBackupRequest::default() };
         client.report_backup(report).await.expect("a report");
     }
     assert_eq!(events(member, "").await.iter().filter(|event| event["kind"] == "backup-failed").count(), 1);
+    until("the failure is saved", async || record(member).contains("BACKUP_FAILED").then_some(())).await;
+    assert!(!record(member).contains("secret"));
 
     member.pause();
     // The length of the pause is the input.
@@ -260,11 +266,11 @@ mod timed {
         };
         until("a sample", async || samples(1).await).await;
 
-        let before = fs::read(member.data.join(RECORD)).unwrap();
+        let before = record(member);
         let taken = until("two more samples", async || samples(3).await).await;
         assert_eq!(taken[2].time - taken[1].time, 15.0);
         assert!(taken[2].size_bytes > 0);
-        assert_eq!(fs::read(member.data.join(RECORD)).unwrap(), before);
+        assert_eq!(record(member), before);
     }
 }
 
