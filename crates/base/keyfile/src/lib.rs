@@ -10,9 +10,9 @@
 //! complete: true
 //! ```
 //!
-//! [`Writer`] produces such text, and [`File::read`] reads it, or the output of `etcdctl get -w json`. Neither holds the
-//! whole text in memory. The crate opens no files. It must never guess: what can mean two things is an [`Error`], and
-//! no error contains a value.
+//! [`Writer`] produces such text, and [`File::read`] reads it, or the output of `etcdctl get -w json`. Neither holds
+//! the whole text in memory. The crate opens no files. It must never guess: what can mean two things is an [`Error`],
+//! and no error contains a value.
 
 mod entries;
 mod error;

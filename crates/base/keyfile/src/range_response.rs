@@ -35,8 +35,8 @@ impl RangeResponse {
 
     pub fn finish(self) -> Result<File> {
         if !self.has_values && (self.count > 0 || !self.entries.is_empty()) {
-            let problem = "this output of `get` has no values, as with --keys-only or --count-only. Get the keys without \
-                           these flags, or use `etcdctl dump` if all values are empty";
+            let problem = "this output of `get` has no values, as with --keys-only or --count-only. Get the keys \
+                           without these flags, or use `etcdctl dump` if all values are empty";
             return Err(Error::new(1, problem));
         }
         let is_whole = !self.has_more && self.count == self.entries.len();

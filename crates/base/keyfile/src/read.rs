@@ -11,6 +11,9 @@ use crate::text::Text;
 use crate::token::{Token, Tokens};
 use crate::yaml::Yaml;
 
+const NO_MAPPING: &str = "the file must begin with `keys:` or `prefix:` and a space or a line break, or with the `{` \
+                          of JSON, which has no comments";
+
 impl File {
     /// Reads to the end of the input. It is JSON if it begins with a brace, and otherwise YAML.
     pub fn read(input: &mut dyn Read) -> Result<File> {
@@ -54,7 +57,7 @@ fn read_document(tokens: &mut dyn Tokens, needs_marker: bool) -> Result<File> {
         (Token::Mapping, _) => {}
         (Token::End | Token::Missing, _) => return Err(Error::new(1, "the file is empty")),
         (_, line) => {
-            return Err(Error::new(line, "expected `keys:`, with an indented `KEY: VALUE` in each line below"));
+            return Err(Error::new(line, NO_MAPPING));
         }
     }
 
@@ -75,7 +78,7 @@ fn read_document(tokens: &mut dyn Tokens, needs_marker: bool) -> Result<File> {
             }
             b"prefix" => file.prefix = Some(tokens.value(&field, line)?),
             b"keys" | b"leased" => read_entries(tokens, &field, line, &mut file.entries)?,
-            b"complete" if tokens.value(&field, line)? == b"true" => {}
+            b"complete" if tokens.value(&field, line)?.eq_ignore_ascii_case(b"true") => {}
             b"complete" => return Err(Error::new(line, "the last line must be `complete: true`")),
             _ => return Err(unknown(&field, line)),
         }

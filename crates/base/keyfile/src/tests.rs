@@ -33,8 +33,8 @@ fn example(format: Format) -> String {
 
 #[test]
 fn the_layout_of_both_formats() {
-    let yaml = "prefix: /a/\nkeys:\n  /a/b: \"no\"\n  /a/d: |\n    größe\n\n      x\n  !!binary L2Ev/w==: !!binary AA==\n\
-                leased:\n  /a/c: me\ncomplete: true\n";
+    let yaml = "prefix: /a/\nkeys:\n  /a/b: \"no\"\n  /a/d: |\n    größe\n\n      x\n  \
+                !!binary L2Ev/w==: !!binary AA==\nleased:\n  /a/c: me\ncomplete: true\n";
     assert_eq!(example(Format::Yaml), yaml);
     let json = r#"{
   "prefix": "/a/",
@@ -52,8 +52,9 @@ fn the_layout_of_both_formats() {
 }
 
 fn random_bytes(random: &mut fastrand::Rng) -> Vec<u8> {
-    const PARTS: &str = "a|b|0|1|.|-|--|---|...| |  |\n|\n|\n\n|\r|\t|#|:|?|,|'|\"|\\|!|!!binary |&|*|>|%|@|`|[|]|{|}|~|<<|\
-                         null|no|é|😀|\u{a0}|\u{85}|\u{2028}|\u{200b}|\u{feff}|\u{fffe}|\u{1b}|\u{7f}|complete: true";
+    const PARTS: &str = "a|b|0|1|.|-|--|---|...| |  |\n|\n|\n\n|\r|\t|#|:|?|,|'|\"|\\|!|!!binary |&|*|>|%|@|`|\
+                         [|]|{|}|~|<<|null|no|é|😀|\u{a0}|\u{85}|\u{2028}|\u{200b}|\u{feff}|\u{fffe}|\u{1b}|\
+                         \u{7f}|complete: true";
     let parts: Vec<&str> = PARTS.split('|').chain(["|"]).collect();
     match random.u8(..20) {
         0 => (0..random.usize(..20)).map(|_| random.u8(..)).collect(),
@@ -155,6 +156,7 @@ fn yaml_that_may_mean_something_else_is_refused_with_its_line() {
     assert_refused("keys:\n  a: 1\nleased:\n  a: 1\n", 4, "also in line 2");
     assert_refused("complete: true\nkeys:\n  a: 1\n", 2, "must be the last line");
     assert_refused("prefix: /a/\nkeys:\n  /b: 1\ncomplete: true\n", 3, "does not begin with");
+    assert_refused("/a/b\nvalue\n", 1, "must begin with");
     assert_refused("# nothing\n", 1, "empty");
 }
 
@@ -210,7 +212,7 @@ fn the_output_of_get_is_read_with_its_empty_values_and_leases() {
 fn only_a_whole_file_with_keys_allows_pruning() {
     let incomplete = |text: &str| read(text).unwrap().incomplete;
     assert_eq!(incomplete("keys:\n  a: 1\n"), Some(Incomplete::Unmarked));
-    assert_eq!(incomplete("keys:\n  a: 1\ncomplete: true"), None);
+    assert_eq!(incomplete("keys:\n  a: 1\ncomplete: True"), None);
     assert_eq!(incomplete(r#"{"keys": {"a": 1}}"#), None);
     assert_eq!(incomplete(&Writer::new(Format::Yaml, b"a").finish()), Some(Incomplete::Empty));
     assert_eq!(incomplete(r#"{"header":{"revision":1}}"#), Some(Incomplete::Empty));

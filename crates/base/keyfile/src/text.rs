@@ -104,7 +104,7 @@ impl<'a> Text<'a> {
         match first {
             0 => return Err(NOT_UTF_8.to_owned()),
             b'\t' | b'\n' | b'\r' | b' '..=b'~' => return Ok(Some(first.into())),
-            ..0x80 => return Err(format!("a control character must be written as \\u{first:04x} in double quotes")),
+            1..0x80 => return Err(format!("a control character must be written as \\u{first:04x} in double quotes")),
             _ => {}
         }
 

@@ -14,6 +14,7 @@ pub(crate) struct Yaml<'a> {
     parser: Parser<'a, BufferedInput<Characters<'a>>>,
     source: Rc<RefCell<Source<'a>>>,
     has_document: bool,
+    has_root: bool,
 }
 
 /// The text, and what the parser does not report about it.
@@ -55,7 +56,7 @@ impl<'a> Yaml<'a> {
     pub fn new(text: Text<'a>) -> Yaml<'a> {
         let source = Source { text, blanks: None, attached_comments: VecDeque::new(), tab_line: 0 };
         let source = Rc::new(RefCell::new(source));
-        Yaml { parser: Parser::new_from_iter(Characters(source.clone())), source, has_document: false }
+        Yaml { parser: Parser::new_from_iter(Characters(source.clone())), source, has_document: false, has_root: false }
     }
 
     fn event(&mut self) -> Result<(Event<'a>, Span)> {
@@ -122,6 +123,8 @@ impl Tokens for Yaml<'_> {
                 }
                 Event::Nothing | Event::StreamStart | Event::DocumentEnd => continue,
                 Event::StreamEnd => Token::End,
+                // Any text is YAML. Advice about its quotes would mislead.
+                Event::Scalar(text, ..) if !self.has_root && !text.is_empty() => Token::Scalar(Vec::new()),
                 Event::Scalar(text, style, 0, tag) => self.scalar(&text, style, tag.as_deref(), span)?,
                 Event::MappingStart(0, None) => Token::Mapping,
                 Event::SequenceStart(0, None) => Token::List,
@@ -132,6 +135,7 @@ impl Tokens for Yaml<'_> {
                     return Err(Error::new(line, problem));
                 }
             };
+            self.has_root = true;
             return Ok((token, line));
         }
     }

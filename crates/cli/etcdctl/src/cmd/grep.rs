@@ -142,7 +142,8 @@ impl Found {
     fn json(&self, key: &[u8]) -> String {
         let lines: Value = self.lines.iter().map(|(number, line)| json!({ "number": number, "text": line })).collect();
         let found = json!({
-            "key": base64(key), "key_matches": self.in_key, "binary_value_matches": self.in_binary_value, "lines": lines,
+            "key": base64(key), "key_matches": self.in_key, "binary_value_matches": self.in_binary_value,
+            "lines": lines,
         });
         format!("{found}\n")
     }

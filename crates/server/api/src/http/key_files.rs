@@ -1,9 +1,10 @@
 //! Reads and writes the files of `etcdctl dump` and `load` for the console, which has no parser or writer of its own.
 //!
 //! Both calls are a POST with a `key` that the caller may read ([`super::conversion`]). All keys, values, prefixes and
-//! the uploaded `file` are in base64. A request may be four times as long as `--max-request-bytes`.
+//! the uploaded `file` are in base64. A request may be four times as long as `--max-request-bytes`, and a file
+//! may have 100,000 keys.
 //!
-//! `/console/api/read-file` takes `{"key": …, "file": …}`. The file is sent as bytes, so that a wrong encoding is found.
+//! `/console/api/read-file` takes `{"key": …, "file": …}`. The file is sent as bytes, to find a wrong encoding.
 //!
 //! ```json
 //! {
@@ -25,7 +26,12 @@
 //! prefix at one revision, in any order, because the file says that it is complete. Those with a lease may be left out.
 //!
 //! ```json
-//! {"key": "L2Ev", "prefix": "L2Ev", "format": "yaml", "entries": [{"key": "L2EvYg==", "value": "MQ==", "leased": false}]}
+//! {
+//!   "key": "L2Ev",
+//!   "prefix": "L2Ev",
+//!   "format": "yaml",
+//!   "entries": [{"key": "L2EvYg==", "value": "MQ==", "leased": false}]
+//! }
 //! ```
 //!
 //! `format` is `yaml` or `json`. A missing `prefix` or `value` is empty, and a missing `leased` is false.
