@@ -13,7 +13,7 @@
 //! `bench load` sends one kind of load to a running server. `bench compare` starts clusters of two programs alternately
 //! and compares them. `bench paired` compares two builds side by side, and `bench archive` measures continuous backup.
 //! `bench kubernetes` models the load of a Kubernetes cluster, and `bench clients` compares with etcd's own clients.
-//! `bench apiserver` measures the clients of the real kube-apiserver.
+//! `bench apiserver` measures the clients of the real kube-apiserver, and `bench dump` the commands `dump` and `load`.
 //! Every reply is decoded and checked. The load generator must never be the bottleneck, so it uses the crate `http2`
 //! directly, on one thread.
 
@@ -28,6 +28,7 @@ mod compare;
 mod costs;
 mod dataset;
 mod delay;
+mod dump;
 mod failover;
 mod figure;
 mod flood_kind;
@@ -78,6 +79,7 @@ fn main() -> ExitCode {
         Some(("clients", matches)) => run_clients(matches),
         Some(("paired", matches)) => run_paired(matches),
         Some(("archive", matches)) => run_archive(matches),
+        Some(("dump", matches)) => run_dump(matches),
         Some(("kubernetes", matches)) => run_kubernetes(matches),
         Some(("apiserver", matches)) => run_apiserver(matches),
         _ => unreachable!("clap requires a subcommand"),
@@ -258,6 +260,14 @@ fn command() -> Command {
                 .arg(count("turns", "9", "How many times each load is run with and without the archiver"))
                 .arg(count("backup-mib", "1024", "MiB of values that are restored"))
                 .args([seconds.clone(), dir.clone()]),
+        )
+        .subcommand(
+            Command::new("dump")
+                .about("Measures the time and the peak memory of `etcdctl dump` and `etcdctl load`")
+                .arg(path(option("ours", "PATH", "Quorate's etcd program, with etcdctl beside it")))
+                .arg(file("server", "The etcd program of the members [default: that of --ours]"))
+                .arg(count("members", "3", "Members of the cluster"))
+                .args([count("keys", "1000000", "Number of keys"), dir.clone()]),
         )
         .subcommand(
             Command::new("paired")
@@ -447,6 +457,19 @@ fn run_archive(matches: &ArgMatches) -> Result<bool> {
         measured: Duration::from_secs(number(matches, "seconds") as u64),
         mib: number(matches, "backup-mib"),
         directory: parent.join(format!("bench-{}-archive", std::process::id())),
+    })?;
+    Ok(true)
+}
+
+fn run_dump(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    let ours = std::path::absolute(get::<PathBuf>(matches, "ours"))?;
+    dump::run(&dump::Settings {
+        etcdctl: ours.with_file_name("etcdctl"),
+        server: matches.get_one::<PathBuf>("server").map_or(Ok(ours), std::path::absolute)?,
+        members: number(matches, "members"),
+        keys: number(matches, "keys"),
+        directory: directory(matches)?.join(format!("bench-{}-dump", std::process::id())),
     })?;
     Ok(true)
 }
