@@ -4,7 +4,8 @@ use super::support::{Store, mode, numbered};
 use crate::inspect::support::run;
 use std::io::Read;
 use std::process::Stdio;
-use testkit::{Process, command};
+use testkit::manual::Page;
+use testkit::{Cluster, Process, command};
 
 pub async fn round_trip(store: &Store) {
     store.put(b"/from/\xff\0", (0..=255).collect::<Vec<u8>>()).await;
@@ -82,4 +83,18 @@ async fn a_dump_that_ends_early_cannot_be_loaded() {
     assert_eq!(dump.wait().unwrap().code(), Some(1));
     assert!(String::from_utf8(errors.recv().unwrap()).unwrap().contains("compacted while it was read"));
     store.load("--yes", &text).expect(1, &["may be cut off"]);
+}
+
+#[tokio::test]
+async fn the_commands_of_the_guide_print_what_it_shows() {
+    let cluster = Cluster::start("dump-guide", 1, &[]).await;
+    let mut page = Page::named("dump.md", &cluster);
+    page.environment.push(("ETCDCTL_ENDPOINTS".to_owned(), cluster.members[0].client_url()));
+    for title in ["Dump a prefix", "Load a file", "Delete keys that are not in the file", "Search"] {
+        let output = page.run(&page.commands(title).join("\n")).await;
+        for shown in [page.blocks(title, "yaml"), page.blocks(title, "text")].concat() {
+            assert!(output.contains(shown.trim()), "{title}: {output}");
+        }
+    }
+    assert!(cluster.client().kv().get("/staging/port").await.unwrap().is_some_and(|kv| kv.value == "9090"));
 }
