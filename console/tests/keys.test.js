@@ -174,6 +174,33 @@ test("a Secret is masked until its data is asked for", async (t) => {
   await sees(page.locator("del"), "password: aHVudGVyMg==");
 });
 
+test("a search of values marks the match, stays below its prefix, and shows nothing of a Secret", async (t) => {
+  await cluster.put("/grep/config", `${"é".repeat(50)}x\nhost: hunter.example\n`);
+  await cluster.put("/grep/hunter", "other");
+  await cluster.put("/grep/secret", stored("secret"));
+  await cluster.put("/grep/unrelated", "Hunter");
+  await cluster.put("/grep0", "hunter");
+  const page = await open(t, "keys?prefix=/grep/");
+  await page.getByRole("searchbox").fill("hunter");
+  await page.getByLabel("Search values too").check();
+  await sees(page, "3 matches in 4 keys.");
+  assert.deepEqual(await page.locator("td").allTextContents(), [
+    ...["config", `…${"é".repeat(16)}x host: hunter.example `],
+    ...["hunter", "Only the key matches."],
+    ...["secret", "A Kubernetes object matches. It may be a Secret, and is not shown."],
+  ]);
+  assert.equal(await page.locator("mark").textContent(), "hunter");
+});
+
+test("a search of values continues on the next page without a gap", async (t) => {
+  await cluster.putAll(numbered("/many/", 150), "a\0b");
+  const page = await open(t, "keys?prefix=/many/&values=1&search=a\\x00");
+  await sees(page, "100 matches in 100 keys. More keys remain");
+  await follow(page, "Next");
+  await sees(page, "50 matches in 50 keys.");
+  assert.equal(await page.locator("td").first().textContent(), "100");
+});
+
 test("an object that the member does not decode keeps its page, and its bytes are shown only on request", async (t) => {
   await cluster.put("/objects/refused", stored("secret"));
   const page = await open(t, "keys?prefix=/objects/");

@@ -1,4 +1,4 @@
-// The Keys page: one level below a prefix, or the results of a search. The server adds up and pages; no value is read.
+// The Keys page: one level below a prefix, or the results of a search. Only a search of values reads any.
 
 import { ownReadPermissions, scope } from "../access.js";
 import { call, isDenied } from "../lib/api.js";
@@ -11,6 +11,7 @@ import * as ui from "../lib/widgets.js";
 import { createKey, deletePrefix } from "./edit.js";
 import { liveChanges } from "./live.js";
 import { breadcrumbs } from "./path.js";
+import { searchValues } from "./search.js";
 
 /** @import { View } from "../lib/route.js" */
 
@@ -83,6 +84,19 @@ async function usageTable({ params, signal }, prefix) {
   ];
 }
 
+/** @param {View} view @param {Bytes} prefix */
+async function matchTable({ params, signal }, prefix) {
+  const [text, start] = [parseEscaped(params.search ?? ""), parseEscaped(params.start ?? "")];
+  const { matches, searched, next } = await searchValues(prefix, text, start, signal);
+  const rows = matches.map(({ key, excerpt }) => [entry(key, prefix), excerpt]);
+  const summary = `${plural(rows.length, "match", "matches")} in ${plural(searched, "key")}.`;
+  const title = next || start ? "No match in this part of the keys" : "No key or value matches";
+  return [
+    rows.length ? ui.table(["Name", "Value"], rows) : ui.empty("search", title, "The search is case-sensitive."),
+    keyPager([summary, next && " More keys remain; Next searches them."], params, next && btoa(next)),
+  ];
+}
+
 /** What a user sees in place of a prefix that it may not read. @param {AbortSignal} signal */
 async function readableKeys(signal) {
   const rows = (await ownReadPermissions(signal)).map((permission) => [h("div.row", scope(permission))]);
@@ -103,13 +117,14 @@ async function rangePage({ root, params, signal }) {
 }
 
 /** @param {View["params"]} params */
-function toolbar({ prefix, search, sort }) {
+function toolbar({ prefix, search, sort, values }) {
   const label = prefix ? "Search below this prefix" : "Search all keys";
   const input = h("input", { id: "search", type: "search", value: search, placeholder: label, "aria-label": label });
+  const inValues = h("input", { id: "values", type: "checkbox", checked: Boolean(values), onchange: onsubmit });
   /** @param {Event} event */
   function onsubmit(event) {
     event.preventDefault();
-    go(link("keys", { prefix, search: input.value, sort }));
+    go(link("keys", { prefix, search: input.value, sort, values: inValues.checked ? "1" : "" }));
   }
   const orders = {
     Name: link("keys", { prefix, search }),
@@ -120,7 +135,8 @@ function toolbar({ prefix, search, sort }) {
   return h(
     "header",
     h("form.search", { role: "search", onsubmit }, icon("search"), input, h("kbd", "/")),
-    h("div.row.muted", "Sort by", ui.choices("switch", order, orders)),
+    h("label.row.muted.search-option", inValues, "Search values too"),
+    !(values && search) && h("div.row.muted", "Sort by", ui.choices("switch", order, orders)),
   );
 }
 
@@ -145,7 +161,8 @@ export async function keysPage(view) {
   );
   if (isLive) return;
   if (params.focus) document.getElementById("search")?.focus();
-  const listing = usageTable(view, prefix).catch((error) => {
+  const load = params.values && params.search ? matchTable : usageTable;
+  const listing = load(view, prefix).catch((error) => {
     if (!isDenied(error)) throw error;
     return readableKeys(signal);
   });
