@@ -129,3 +129,33 @@ test("the history begins with the version that a compaction kept", async (t) => 
   assert.deepEqual(await page.locator("del, ins").allTextContents(), ["kept", "latest"]);
   assert.equal(await region(page, "Revisions").getByRole("link").count(), 2);
 });
+
+test("broken JSON replaces valid JSON only after a warning about that very text", async (t) => {
+  await cluster.put("/json", '{"port":80}');
+  const page = await open(t, "key?name=/json");
+  await press(page, "Edit");
+  await editor(page).fill('{"port":81,}');
+  await press(page, "Save");
+  await sees(page, /The stored value is valid JSON, and the new one is not.*position 11/);
+  await editor(page).fill('{"port":8181,}');
+  await press(page, "Save");
+  await sees(page, "position 13");
+  assert.equal((await cluster.get("/json"))?.text, '{"port":80}');
+
+  await confirm(page, "Save");
+  assert.equal((await cluster.get("/json"))?.text, '{"port":8181,}');
+});
+
+test("valid JSON over JSON, and broken JSON over text, are saved at once", async (t) => {
+  for (const [key, before, after] of [
+    ["/quiet/json", '{"city":"Bern"}', '["Zürich"]'],
+    ["/quiet/text", "8080", "{8081"],
+  ]) {
+    await cluster.put(key, before);
+    const page = await open(t, `key?name=${key}`);
+    await press(page, "Edit");
+    await editor(page).fill(after);
+    await confirm(page, "Save");
+    assert.equal((await cluster.get(key))?.bytes.toString(), after);
+  }
+});

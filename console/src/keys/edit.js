@@ -8,7 +8,9 @@ import { count, number, plural } from "../lib/format.js";
 import { go, keyLink, prefixLink } from "../lib/route.js";
 import { explain, keyName, notice } from "../lib/widgets.js";
 import { diffView } from "./diff.js";
+import { mayBeObject } from "./kubernetes.js";
 import { parentOf } from "./path.js";
+import { brokenJson } from "./value.js";
 
 const PREVIEW_KEYS_MAX = 10;
 
@@ -33,25 +35,49 @@ async function change(name, expected, value) {
   return { succeeded, current: responses?.[0].response_range?.kvs?.[0] };
 }
 
+/** @param {Bytes} before @param {Bytes} after */
+function jsonWarning(before, after) {
+  const reason = brokenJson(before, after);
+  if (!reason) return undefined;
+  return notice(
+    "warn",
+    h("strong", "The stored value is valid JSON, and the new one is not. "),
+    // The parser quotes the value, which may be a Secret.
+    ![before, after].some(mayBeObject) && `${reason}. `,
+    "Nothing was written. Correct it, or confirm again to write it as it is.",
+  );
+}
+
 /**
- * A submit function for a change. After a conflict it shows what happened, and may be called again.
+ * A submit function for a change. After a warning or a conflict it shows what happened, and may be called again.
  *
  * @param {Bytes} key
  * @param {KeyValue | undefined} expected
  * @param {() => Bytes | undefined} value
  * @param {string} destination The link to open afterwards.
  */
-const guarded = (key, expected, value, destination) => async () => {
-  const { succeeded, current } = await change(key, expected, value());
-  if (succeeded) return go(destination);
-  const difference = current && diffView(key, decode(expected?.value), decode(current.value));
-  const event = current ? `changed at revision ${count(current.mod_revision)}` : "deleted";
-  expected = current;
-  return [
-    notice("bad", h("strong", `Conflict: the key was ${event}. `), "Nothing was written. Confirm again to override."),
-    difference,
-  ];
-};
+function guarded(key, expected, value, destination) {
+  /** The broken JSON about which the user was warned. @type {Bytes | undefined} */
+  let warned;
+  return async () => {
+    const wanted = value();
+    const warning = wanted !== undefined && wanted !== warned && jsonWarning(decode(expected?.value), wanted);
+    if (warning) {
+      warned = wanted;
+      return warning;
+    }
+
+    const { succeeded, current } = await change(key, expected, wanted);
+    if (succeeded) return go(destination);
+    const difference = current && diffView(key, decode(expected?.value), decode(current.value));
+    const event = current ? `changed at revision ${count(current.mod_revision)}` : "deleted";
+    expected = current;
+    return [
+      notice("bad", h("strong", `Conflict: the key was ${event}. `), "Nothing was written. Confirm again to override."),
+      difference,
+    ];
+  };
+}
 
 /** A text field for any bytes. Those that it would alter are escaped. @param {Bytes} value */
 function valueEditor(value, hasFocus = true) {

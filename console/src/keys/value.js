@@ -1,6 +1,6 @@
 // Shows a value as text, JSON or hex. A large one is shown in parts, so the page stays responsive.
 
-import { escapeValue, hex, isPlain, readable } from "../lib/bytes.js";
+import { escapeValue, hex, isPlain, readable, toArray, visible } from "../lib/bytes.js";
 import { h } from "../lib/dom.js";
 import { button, empty } from "../lib/widgets.js";
 
@@ -14,6 +14,21 @@ export function isJson(value) {
     return /^\s*[{[]/.test(value) && Boolean(JSON.parse(value));
   } catch {
     return false;
+  }
+}
+
+/**
+ * Why `after` is not JSON, although `before` is. The reason can quote the value.
+ *
+ * @param {Bytes} before @param {Bytes} after
+ */
+export function brokenJson(before, after) {
+  if (!isJson(before)) return undefined;
+  try {
+    JSON.parse(new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toArray(after)));
+    return undefined;
+  } catch (error) {
+    return error instanceof SyntaxError ? visible(error.message) : "It has bytes that are not UTF-8";
   }
 }
 

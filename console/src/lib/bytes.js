@@ -20,6 +20,9 @@ const UNESCAPES = Object.fromEntries(Object.entries(ESCAPES).map(([byte, text]) 
 /** @param {Base64 | undefined} base64 @returns {Bytes} */
 export const decode = (base64) => atob(base64 ?? "");
 
+/** @param {Bytes} bytes */
+export const toArray = (bytes) => Uint8Array.from(bytes, (byte) => byte.charCodeAt(0));
+
 /** The byte as two hexadecimal digits. @param {Bytes} byte */
 export const hex = (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0");
 
@@ -36,7 +39,7 @@ export const visible = (text) => text.replace(INVISIBLE, (character) => hexEscap
 /** @param {Bytes} bytes @param {string} kept The characters that are not escaped. */
 function escapeExcept(bytes, kept) {
   return bytes.replace(SPECIAL, (match) => {
-    if (match.length > 1) return visible(decoder.decode(Uint8Array.from(match, (byte) => byte.charCodeAt(0))));
+    if (match.length > 1) return visible(decoder.decode(toArray(match)));
     return kept.includes(match) ? match : (ESCAPES[match] ?? hexEscapes(match));
   });
 }
