@@ -31,6 +31,17 @@ type Lease = { ID: Int64; TTL?: Int64; grantedTTL?: Int64; keys?: Base64[] };
 type UsageRow = { name?: Base64; is_prefix?: boolean; keys?: Int64; bytes?: Int64; versions?: Int64 };
 type Usage = { rows?: UsageRow[]; total?: UsageRow; omitted?: Int64; next?: Base64; is_partial?: boolean };
 
+/** Times are in seconds since 1970, except `connected_at` in milliseconds. */
+type Certificate = { source?: string; subject?: string; not_after?: Int64; renewal_due?: Int64 };
+type ClientCertificate = {
+  user?: string;
+  serial?: string;
+  not_before?: Int64;
+  not_after?: Int64;
+  connected_at?: Int64;
+  is_open?: boolean;
+};
+type Backups = { snapshot_time?: number; report_time?: number; archive_time?: number };
 type Observation = {
   program?: string;
   version?: string;
@@ -43,6 +54,11 @@ type Observation = {
   size_in_use_bytes?: Int64;
   quota_bytes?: Int64;
   links?: Record<Int64, boolean>;
+  counters?: { time: number; started?: number };
+  certificates?: Certificate[];
+  identities?: { clients?: ClientCertificate[] };
+  backups?: Backups;
+  archiver?: { is_configured?: boolean; failure?: string; reported_failure?: string };
 };
 type Rates = {
   reads?: number;
@@ -64,9 +80,11 @@ type Member = {
   lag?: Int64;
   rates?: Rates;
 };
+/** Absent for a note. */
+type Severity = "WARNING" | "CRITICAL" | undefined;
 type Finding = {
   code: string;
-  severity?: "WARNING" | "CRITICAL";
+  severity?: Severity;
   summary: string;
   evidence?: string;
   advice?: string;
@@ -81,7 +99,24 @@ type Diagnosis = {
   spare?: number;
   findings?: Finding[];
 };
-type Survey = { header?: Header; members: Member[]; diagnosis: Diagnosis; cursor?: Base64; user?: string };
+type ClusterEvent = {
+  time: number;
+  kind: string;
+  severity?: Severity;
+  summary: string;
+  cause?: string;
+  evidence?: string;
+};
+type RecordedSample = { time: number; seconds: number; rates?: Rates; size_bytes?: Int64; size_in_use_bytes?: Int64 };
+type Survey = {
+  header?: Header;
+  members: Member[];
+  diagnosis: Diagnosis;
+  cursor?: Base64;
+  user?: string;
+  events?: { events?: ClusterEvent[]; missing?: string[] };
+  samples?: RecordedSample[];
+};
 type Load = { name?: Base64; reads?: number; writes?: number; bytes?: number; mean?: number };
 type SlowRequest = {
   time: number;

@@ -16,6 +16,8 @@ import { askForLogin, completeLogin, pending } from "./login.js";
 
 const SURVEY_MILLISECONDS = 1000;
 const SURVEY_TIMEOUT_SECONDS = 5;
+/** The diagnosis looks for a repeated cause in the same events, so this does not depend on the page. */
+const EVENT_SECONDS = 86_400;
 const PAGES = new Map([
   ["cluster", clusterPage],
   ["keys", keysPage],
@@ -62,7 +64,7 @@ let isStale = true;
 async function survey() {
   const before = monitor.survey;
   try {
-    const request = { cursor: before?.cursor, ...pending };
+    const request = { cursor: before?.cursor, event_seconds: EVENT_SECONDS, ...pending };
     const next = await call("inspect/survey", request, undefined, SURVEY_TIMEOUT_SECONDS);
     const isOtherUser = next.user !== before?.user;
     const hasRecovered = Boolean(monitor.error);

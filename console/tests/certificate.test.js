@@ -1,10 +1,11 @@
-// A client certificate identifies the user without a login.
+// A client certificate identifies the user without a login, and the console shows when certificates expire.
 
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { X509Certificate } from "node:crypto";
+import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
-import { follow, logIn, press, sees, setUp } from "./browser.js";
+import { follow, logIn, press, region, sees, setUp } from "./browser.js";
 
 const { cluster, open } = await setUp({ tls: true });
 
@@ -13,6 +14,15 @@ function file(name) {
   const paths = readdirSync(cluster.directory, { recursive: true, encoding: "utf8" });
   return join(cluster.directory, paths.find((path) => basename(path) === name) ?? name);
 }
+
+test("the Cluster page shows when the certificates of members and clients expire", async (t) => {
+  const certificate = { origin: cluster.origin("m1"), certPath: file("client.pem"), keyPath: file("client-key.pem") };
+  const page = await open(t, "cluster", { clientCertificates: [certificate], ignoreHTTPSErrors: true });
+  const rows = region(page, "Certificates").getByRole("row");
+  const end = new Date(new X509Certificate(readFileSync(file("client.pem"))).validTo);
+  await sees(rows.filter({ hasText: "user client" }), end.toLocaleDateString("en-GB", { dateStyle: "medium" }));
+  await sees(rows, "m1, m2, m3");
+});
 
 test("the common name is the user, and a login overrides it", async (t) => {
   const flags = ["--cacert", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem")];

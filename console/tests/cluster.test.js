@@ -1,6 +1,7 @@
 // The Cluster and Activity pages, with healthy and killed members.
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
 import { follow, press, region, sees, setUp } from "./browser.js";
 import { NAMES } from "./cluster.js";
@@ -79,7 +80,18 @@ test("no page is wider than a window of 400 pixels", async (t) => {
   }
 });
 
-test("killing the leader shows the election, and its restart shows the catch-up", async (t) => {
+test("the backup's age appears after a snapshot", async (t) => {
+  const page = await open(t, "cluster");
+  const backup = region(page, "Backup");
+  await sees(backup, "no recent backup");
+  await sees(region(page, "Certificates"), "No certificates");
+
+  await cluster.etcdctl(`snapshot save ${join(cluster.directory, "backup.db")}`, ["--endpoints", cluster.origin("m2")]);
+  await sees(backup, /^recent$/);
+  assert.match((await backup.locator("dd").allTextContents()).join(), /^none known,\d+ s old$/);
+});
+
+test("killing the leader shows the unreachable member, and a reloaded page still has the cause", async (t) => {
   const leader = await cluster.leader();
   const member = NAMES.find((name) => name !== leader);
   const page = await open(t, "cluster", { member });
@@ -87,16 +99,23 @@ test("killing the leader shows the election, and its restart shows the catch-up"
   await sees(page, "with 1 to spare");
 
   await cluster.kill(leader);
-  await sees(events, `${leader} is unreachable`);
-  await sees(events, /m\d is elected leader in term \d+/);
   await sees(page, "with none to spare");
   await sees(region(page, "Findings"), leader);
   await page.getByRole("img", { name: `${leader}: Unreachable` }).waitFor();
   assert.equal(await page.locator(".topology .link.down").count(), 2);
 
-  await cluster.put("/missed", "1", "0", member);
+  await page.reload();
+  const change = events.locator("[data-kind=leader-changed]", { hasText: leader }).first();
+  await change.waitFor();
+  assert.notEqual(await change.getAttribute("data-cause"), "unknown");
+  await sees(events, `No record from ${leader}.`);
+  const chart = region(page, "Requests per second");
+  await chart.locator(".marker:has([data-kind=leader-changed])").last().focus();
+  await sees(chart.getByRole("tooltip"), await change.locator("p").innerText());
+
   await cluster.restart();
-  await sees(events, `${leader} has caught up`);
+  await events.getByText("No record from").waitFor({ state: "detached" });
+  await sees(events.locator("[data-kind=started]").first(), leader);
   await sees(page, "with 1 to spare");
 });
 

@@ -1,27 +1,26 @@
-// Remembers the surveys of this tab: the latest one, samples for the charts, and the events between them.
+// Remembers the surveys of this tab: the latest one, and the samples of the last minutes.
 
-import { visible } from "../lib/bytes.js";
-import { count, number, plural } from "../lib/format.js";
+import { number } from "../lib/format.js";
+import { fromSurvey, LIVE_SECONDS } from "./samples.js";
 
 /** @import { Tone } from "../lib/widgets.js" */
-/** @typedef {ReturnType<typeof sample>} Sample */
-/** @typedef {{ time: number, tone: Tone, text: string }} ClusterEvent */
 
-export const SAMPLES_MAX = 300;
-const EVENTS_MAX = 50;
+/** The surveys of a hidden or disconnected tab are further apart. The members' records fill that gap. */
+const SAMPLE_SECONDS_MAX = 8;
 /** Under load a healthy follower is always a few entries behind. */
 const LAG_HEALTHY_MAX = 1000;
 
 export const monitor = {
   /** @type {Survey | undefined} */
   survey: undefined,
+  /** When it arrived, in milliseconds since 1970 by the browser's clock. */
   time: 0,
+  /** The same in seconds by the serving member's clock, which is that of all samples and events. */
+  now: 0,
   /** Why the latest survey failed, if it did. @type {unknown} */
   error: undefined,
-  /** @type {Sample[]} */
+  /** The oldest first. @type {import("./samples.js").Sample[]} */
   samples: [],
-  /** The newest first. @type {ClusterEvent[]} */
-  events: [],
   /** The ids of the members that are catching up. @type {Set<Int64>} */
   behind: new Set(),
 };
@@ -51,77 +50,23 @@ export function health() {
   return { tone: "good", label: "Healthy" };
 }
 
-/** Rates are summed over the members. Latencies and sizes are the largest. @param {Survey} survey */
-function sample(survey) {
-  /** @param {keyof Rates} field */
-  const values = (field) => survey.members.map(({ rates }) => rates?.[field] ?? 0);
-  /** @param {keyof Rates} field */
-  const sum = (field) => values(field).reduce((total, value) => total + value, 0);
-  return {
-    time: Date.now(),
-    reads: sum("reads"),
-    writes: sum("writes"),
-    events: sum("events"),
-    request: Math.max(...values("request_p99")),
-    sync: Math.max(...values("sync_p99")),
-    size: largest(survey, "size_bytes"),
-    used: largest(survey, "size_in_use_bytes"),
-  };
-}
-
-/** @param {Tone} tone @param {string} text */
-function log(tone, text) {
-  monitor.events = [{ time: Date.now(), tone, text: visible(text) }, ...monitor.events].slice(0, EVENTS_MAX);
-}
-
-/** @param {Member | undefined} before @param {Member} member */
-function logMember(before, member) {
-  const { id, name, state, lag, observation } = member;
-  const isBack = before && !before.observation && observation;
-  if (!before) log("info", `${name} was added`);
-  else if (before.state && !state) log("bad", `${name} is unreachable`);
-  else if (isBack) log("info", `${name} is reachable again`);
-
-  if (!observation) monitor.behind.delete(id);
-  else if (!monitor.behind.has(id) && (number(lag) > LAG_HEALTHY_MAX || isBack)) {
-    monitor.behind.add(id);
-    if (number(lag) > 0) log("warn", `${name} is catching up, ${plural(lag, "entry", "entries")} behind`);
-  }
-  const hasLeader = state !== "NO_LEADER";
-  if (hasLeader && number(lag) <= LAG_HEALTHY_MAX / 2 && monitor.behind.delete(id)) {
-    log("good", `${name} has caught up at index ${count(observation?.applied)}`);
-  }
-}
-
-/** @param {Survey} before @param {Survey} survey */
-function logChanges(before, survey) {
-  const known = new Map(before.members.map((member) => [member.id, member]));
-  for (const member of survey.members) {
-    logMember(known.get(member.id), member);
-    known.delete(member.id);
-  }
-  for (const { name } of known.values()) log("info", `${name} was removed`);
-
-  const { leader, available = 0, quorum = 0 } = survey.diagnosis;
-  const old = before.diagnosis;
-  const hadQuorum = number(old.available) >= number(old.quorum);
-  /** @param {Survey} survey */
-  const term = ({ members }) => members.find(({ state }) => state === "LEADER")?.observation?.term;
-  if (available < quorum && hadQuorum) log("bad", "The quorum is lost");
-  else if (!leader && old.leader) log("warn", "There is no leader; an election is in progress");
-  if (leader && term(survey) && (leader !== old.leader || term(survey) !== term(before))) {
-    log("good", `${leader} is elected leader in term ${term(survey)}`);
-  }
-}
+/** A member that has fallen behind counts as such until half of the healthy lag remains. @param {Member} member */
+const isBehind = ({ id, lag }) => number(lag) > (monitor.behind.has(id) ? LAG_HEALTHY_MAX / 2 : LAG_HEALTHY_MAX);
 
 /** @param {Survey} survey */
 export function record(survey) {
-  if (monitor.survey) logChanges(monitor.survey, survey);
-  // The first survey has no rates.
-  if (survey.members.some(({ rates }) => rates)) {
-    monitor.samples = [...monitor.samples, sample(survey)].slice(-SAMPLES_MAX);
-  }
-  Object.assign(monitor, { survey, time: Date.now(), error: undefined });
+  const { members } = survey;
+  const behind = new Set(members.filter(isBehind).map(({ id }) => id));
+  Object.assign(monitor, { survey, behind, time: Date.now(), error: undefined });
+
+  const now = servingMember()?.observation?.counters?.time ?? monitor.time / 1000;
+  const seconds = now - monitor.now;
+  // The first survey has no rates, and the clock may have been set back.
+  const isMeasured = members.some(({ rates }) => rates) && seconds > 0 && seconds <= SAMPLE_SECONDS_MAX;
+  monitor.samples = monitor.samples.filter(({ time }) => now - LIVE_SECONDS < time && time <= now);
+  if (isMeasured) monitor.samples.push(fromSurvey(members, now, seconds));
+  monitor.now = now;
+
   updates.dispatchEvent(new Event("survey"));
 }
 

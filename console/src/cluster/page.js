@@ -4,19 +4,16 @@ import { visible } from "../lib/bytes.js";
 import { h, patch } from "../lib/dom.js";
 import { clock, count, hexId, latency, number, plural, rate, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
-import { badge, card, copyable, empty, facts, heading, table } from "../lib/widgets.js";
+import { link } from "../lib/route.js";
+import { badge, card, choices, copyable, empty, explain, facts, heading, notice, table } from "../lib/widgets.js";
+import { backupCard } from "./backup.js";
+import { certificatesCard } from "./certificates.js";
 import { chart } from "./chart.js";
+import { eventsCard } from "./events.js";
 import { health, largest, monitor, onSurvey, stateOf } from "./monitor.js";
+import { prose, toneOf } from "./prose.js";
+import { keepRecords, PERIODS, timeline } from "./timeline.js";
 import { topology } from "./topology.js";
-
-/** A text of the diagnosis, in which backticks enclose code. A member's name keeps its case. @param {string} text */
-function prose(text) {
-  const isName = monitor.survey?.members.some(({ name }) => text.startsWith(name));
-  const capitalized = isName ? text : text.replace(/^[a-z](?=[a-z]*[ ;,])/, (letter) => letter.toUpperCase());
-  return visible(capitalized)
-    .split("`")
-    .map((part, index) => (index % 2 ? h("code", part) : part));
-}
 
 /** @param {Survey} survey */
 function headline(survey) {
@@ -47,11 +44,10 @@ function headline(survey) {
 
 /** @param {Finding} finding */
 function findingItem({ code, severity, summary, evidence, advice, command }) {
-  const tone = severity === "CRITICAL" ? "bad" : severity ? "warn" : "info";
   return h(
     "li",
     { "data-code": code },
-    h("div.row", badge(tone, (severity ?? "note").toLowerCase()), h("strong", prose(summary))),
+    h("div.row", badge(toneOf(severity), (severity ?? "note").toLowerCase()), h("strong", prose(summary))),
     evidence && h("p.muted", prose(`${evidence}.`)),
     advice && h("p", prose(`${advice}.`)),
     command && copyable(visible(command)),
@@ -66,16 +62,15 @@ const findingsCard = (findings) =>
     findings.length ? h("ul.findings", findings.map(findingItem)) : empty("good", "No findings", "All checks passed."),
   );
 
-function eventsCard() {
-  const items = monitor.events.map(({ time, tone, text }) =>
-    h("li", h("time.muted", clock(time)), h(`span.dot.${tone}`), h("span", text)),
+/** @param {import("./timeline.js").Timeline} shown */
+const charts = (shown) =>
+  h(
+    "div.charts",
+    chart(shown, "Requests per second", { reads: "reads", writes: "writes" }, rate, 10, true),
+    chart(shown, "Latency, 99th percentile", { request: "request", sync: "sync" }, latency, 0.001),
+    chart(shown, "Watch events per second", { events: "events" }, rate, 10),
+    chart(shown, "Database size", { total: "size", "in use": "used" }, size, 1000),
   );
-  return card(
-    "Events",
-    "since the console was opened",
-    items.length ? h("ol.events", items) : empty("clock", "No events", "Elections and failures appear here."),
-  );
-}
 
 /** The name and the state of a member, as two cells. @param {Member} member */
 export function memberCells(member) {
@@ -94,26 +89,31 @@ function memberRow(member) {
 }
 
 /** @param {import("../lib/route.js").View} view */
-export async function clusterPage({ root, signal }) {
+export async function clusterPage({ root, params, signal }) {
   const columns = ["Name", "State", "ID", "Client URLs", "Version", ">Applied", ">Lag", ">Size"];
-  onSurvey(signal, (survey) =>
+  const period = PERIODS.find(({ name }) => name === params.period) ?? PERIODS[1];
+  const periods = Object.fromEntries(PERIODS.map(({ name, label }) => [label, link("cluster", { period: name })]));
+  const records = keepRecords(period, signal, draw);
+
+  function draw() {
+    const { survey, now, samples } = monitor;
+    if (!survey) return;
+    const { members, diagnosis, events = {} } = survey;
+    const problem = records.error && !monitor.error && explain(records.error);
     patch(
       root,
-      heading("Cluster", ""),
+      heading("Cluster", "", choices("switch", period.label, periods)),
       headline(survey),
       h(
         "div.overview",
-        card("Topology", plural(survey.members.length, "member"), topology(survey.members)),
-        h(
-          "div.charts",
-          chart("Requests per second", { reads: "reads", writes: "writes" }, rate, 10),
-          chart("Latency, 99th percentile", { request: "request", sync: "sync" }, latency, 0.001),
-          chart("Watch events per second", { events: "events" }, rate, 10),
-          chart("Database size", { total: "size", "in use": "used" }, size, 1000),
-        ),
+        card("Topology", plural(members.length, "member"), topology(members)),
+        charts(timeline(period, now, records.samples, samples, events.events ?? [])),
       ),
-      h("div.columns.reports", findingsCard(survey.diagnosis.findings ?? []), eventsCard()),
-      card("Members", "", table(columns, survey.members.map(memberRow))),
-    ),
-  );
+      h("div.problem", Boolean(problem) && notice("warn", `The earlier figures cannot be loaded. ${problem}`)),
+      h("div.columns.reports", findingsCard(diagnosis.findings ?? []), eventsCard(events, period, now)),
+      card("Members", "", table(columns, members.map(memberRow))),
+      h("div.columns.top.reports", backupCard(members), certificatesCard(members, now)),
+    );
+  }
+  onSurvey(signal, draw);
 }

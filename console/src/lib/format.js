@@ -4,6 +4,9 @@
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const rounded = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const times = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const days = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const dates = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium" });
 
 /** @param {Numeric} value */
 export const number = (value) => Number(value ?? 0);
@@ -44,7 +47,13 @@ export function duration(value) {
 }
 
 /** The local time of day. @param {number} milliseconds Since 1970. */
-export const clock = (milliseconds) => new Date(milliseconds).toLocaleTimeString("en-GB");
+export const clock = (milliseconds) => times.format(milliseconds);
+
+/** The local day, such as "4 Jan". @param {number} milliseconds Since 1970. */
+export const day = (milliseconds) => days.format(milliseconds);
+
+/** The local day with its year. @param {number} milliseconds Since 1970. */
+export const date = (milliseconds) => dates.format(milliseconds);
 
 /** In hexadecimal, as etcdctl shows ids. @param {Int64} id */
 export const hexId = (id) => BigInt.asUintN(64, BigInt(id)).toString(16);
