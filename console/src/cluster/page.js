@@ -110,9 +110,13 @@ export async function clusterPage({ root, params, signal }) {
         charts(timeline(period, now, records.samples, samples, events.events ?? [])),
       ),
       h("div.problem", Boolean(problem) && notice("warn", `The earlier figures cannot be loaded. ${problem}`)),
-      h("div.columns.reports", findingsCard(diagnosis.findings ?? []), eventsCard(events, period, now)),
+      h(
+        "div.columns.reports",
+        h("div.page", findingsCard(diagnosis.findings ?? []), backupCard(members)),
+        eventsCard(events, period, now),
+      ),
       card("Members", "", table(columns, members.map(memberRow))),
-      h("div.columns.top.reports", backupCard(members), certificatesCard(members, now)),
+      h("div.reports", certificatesCard(members, now)),
     );
   }
   onSurvey(signal, draw);
