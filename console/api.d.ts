@@ -152,6 +152,13 @@ type Decoding = {
   has_managed_fields: boolean;
 };
 
+type ParsedFile = {
+  prefix: Base64 | null;
+  covered_prefix: Base64;
+  incomplete: string | null;
+  entries: { key: Base64; value: Base64; leased: boolean }[];
+};
+
 /** The response of each call. */
 type Responses = {
   "auth/authenticate": { token: string };
@@ -164,7 +171,9 @@ type Responses = {
   "inspect/survey": Survey;
   "inspect/usage": Usage;
   "kv/range": RangeResponse;
-  "kv/txn": { succeeded?: boolean; responses?: { response_range?: RangeResponse }[] };
+  "kv/txn": { header: Header; succeeded?: boolean; responses?: { response_range?: RangeResponse }[] };
   "lease/leases": { leases?: { ID: Int64 }[] };
   "lease/timetolive": Lease;
+  "read-file": ParsedFile | { error: { line: number; message: string } };
+  "write-file": { text: string };
 };

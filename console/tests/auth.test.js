@@ -40,6 +40,19 @@ test("root logs in, arrives at the link, sees all users, and logs out", async (t
   assert.equal(await page.evaluate(() => sessionStorage.length), 0);
 });
 
+test("an upload with one key that the user may not write changes none", async (t) => {
+  const page = await open(t, "keys?prefix=/app/");
+  await logIn(page, "alice", "alice-password");
+  await press(page, "Upload");
+  const lines = Array.from({ length: 200 }, (_, index) => `  /app/uploaded/${index}: 1\n`);
+  const buffer = Buffer.from(`keys:\n${lines.join("")}  /shared/motd: mine\n`);
+  await page.locator("[type=file]").setInputFiles({ name: "keys.yaml", mimeType: "", buffer });
+  await sees(page, "This creates 200 keys and updates 1 key.");
+  await press(page.getByRole("dialog"), "Upload");
+  await sees(page, "Your roles may not write all of these keys. Nothing was written.");
+  assert.equal(await cluster.etcdctl("get /app/uploaded/ --prefix", ["--user", "root:root-password"]), "");
+});
+
 test("a restricted user is offered its own keys, and sees nothing else", async (t) => {
   const page = await open(t, "keys");
   await logIn(page, "alice", "alice-password");

@@ -1,8 +1,18 @@
 // The dialogs that change keys. Each change is one transaction, which fails if its keys are not as the user saw them.
 
 import { call } from "../lib/api.js";
-import { decode, escapeKey, escapeValue, isPlain, parseEscaped, prefixRange, readable, toUtf8 } from "../lib/bytes.js";
-import { field, openDialog } from "../lib/dialog.js";
+import {
+  decode,
+  escapeKey,
+  escapeValue,
+  isPlain,
+  parseEscaped,
+  prefixRange,
+  readable,
+  shellWord,
+  toUtf8,
+} from "../lib/bytes.js";
+import { field, openDialog, option } from "../lib/dialog.js";
 import { h, show } from "../lib/dom.js";
 import { count, number, plural } from "../lib/format.js";
 import { go, keyLink, prefixLink } from "../lib/route.js";
@@ -10,27 +20,23 @@ import { explain, keyName, notice } from "../lib/widgets.js";
 import { diffView } from "./diff.js";
 import { mayBeObject } from "./kubernetes.js";
 import { parentOf } from "./path.js";
+import { guardOf, operationOf } from "./txn.js";
 import { brokenJson } from "./value.js";
 
 const PREVIEW_KEYS_MAX = 10;
 
 /**
- * Puts a value, or deletes the key if there is none. A put keeps the lease.
+ * Puts a value, or deletes the key if there is none.
  *
- * @param {Bytes} name
+ * @param {Bytes} key
  * @param {KeyValue | undefined} expected The key as the user saw it. Absent if it did not exist.
  * @param {Bytes} [value]
  */
-async function change(name, expected, value) {
-  const key = btoa(name);
-  const operation =
-    value === undefined
-      ? { request_delete_range: { key } }
-      : { request_put: { key, value: btoa(value), ignore_lease: Boolean(expected) } };
+async function change(key, expected, value) {
   const { succeeded, responses } = await call("kv/txn", {
-    compare: [{ key, target: "MOD", result: "EQUAL", mod_revision: expected?.mod_revision ?? "0" }],
-    success: [operation],
-    failure: [{ request_range: { key } }],
+    compare: [guardOf(key, expected?.mod_revision)],
+    success: [operationOf(key, value, Boolean(expected))],
+    failure: [{ request_range: { key: btoa(key) } }],
   });
   return { succeeded, current: responses?.[0].response_range?.kvs?.[0] };
 }
@@ -99,8 +105,8 @@ function valueEditor(value, hasFocus = true) {
     }
   };
   write(value);
-  const option = h("label.row.muted", escapes, "Use escapes: \\xHH for a byte, \\r, and \\\\ for a backslash");
-  return { content: [field("Value", area), option], read: () => read(escapes.checked) };
+  const choice = option(escapes, "Use escapes: \\xHH for a byte, \\r, and \\\\ for a backslash");
+  return { content: [field("Value", area), choice], read: () => read(escapes.checked) };
 }
 
 /** @param {Bytes} key */
@@ -150,12 +156,6 @@ export function revertKey(old, current, signal) {
   const content = [subject(key), diffView(key, decode(current?.value), value), hint];
   const submit = guarded(key, current, () => value, keyLink(key, "history"));
   openDialog({ title: `Revert to revision ${count(old.mod_revision)}`, content, action: "Revert", signal, submit });
-}
-
-/** Any bytes as one word for bash. @param {Bytes} bytes */
-function shellWord(bytes) {
-  const escaped = bytes.replace(/[^\w/.-]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
-  return bytes && escaped === bytes ? bytes : `$'${escaped}'`;
 }
 
 /** @param {Bytes} prefix @param {AbortSignal} signal */

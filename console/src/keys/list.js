@@ -1,6 +1,8 @@
 // The Keys page: one level below a prefix, or the results of a search. Only a search of values reads any.
 
 import { ownReadPermissions, scope } from "../access.js";
+import { downloadPrefix } from "../files/download.js";
+import { uploadFile } from "../files/upload.js";
 import { call, isDenied } from "../lib/api.js";
 import { decode, escapeKey, parseEscaped } from "../lib/bytes.js";
 import { h, show } from "../lib/dom.js";
@@ -20,6 +22,12 @@ const PAGES_REMEMBERED_MAX = 1000;
 
 /** The server pages only forward. This maps each page's link to the one before. @type {Map<string, string>} */
 const previousPages = new Map();
+/**
+ * It stays until another prefix is opened, because a reconnection or a login draws the page again.
+ *
+ * @type {{ prefix: Bytes, report: Node } | undefined}
+ */
+let lastUpload;
 
 /** @param {import("../lib/dom.js").Child} summary @param {View["params"]} params @param {Base64 | undefined} next */
 function keyPager(summary, params, next) {
@@ -148,14 +156,25 @@ export async function keysPage(view) {
   const isLive = params.tab === "live";
   const tabs = { Browse: prefixLink(prefix), "Live changes": link("keys", { prefix: params.prefix, tab: "live" }) };
   const content = h("div.listing", ui.loading());
+
+  if (lastUpload?.prefix !== prefix) lastUpload = undefined;
+  /** @param {Node} report */
+  function onUpload(report) {
+    lastUpload = { prefix, report };
+    go(prefixLink(prefix));
+  }
+
   show(
     root,
     ui.heading(
       prefix ? ui.keyName(prefix) : "Keys",
       prefix ? breadcrumbs(prefix) : "Each / in a key ends a level.",
+      ui.button("Download", () => downloadPrefix(prefix, signal)),
+      ui.button("Upload", () => uploadFile(prefix, signal, onUpload)),
       prefix && ui.button("Delete prefix", () => deletePrefix(prefix, signal), "caution"),
       ui.button("Create key", () => createKey(prefix, signal), "primary"),
     ),
+    lastUpload?.report,
     ui.choices("tabs", isLive ? "Live changes" : "Browse", tabs),
     isLive ? liveChanges(prefix, signal) : h("div.card", toolbar(params), content),
   );

@@ -4,6 +4,8 @@ const TIMEOUT_SECONDS = 10;
 /** A browser opens six connections to a member. The survey needs one. */
 const PARALLEL_CALLS_MAX = 4;
 const TOKEN = "quorate-token";
+/** The calls that are not part of the gateway. */
+const CONVERSIONS = ["decode", "read-file", "write-file"];
 
 /** A failed call. */
 export class ApiError extends Error {
@@ -37,7 +39,7 @@ export const token = {
 /** @param {string} path @param {string} body @param {AbortSignal} signal @param {Record<string, string>} headers */
 async function post(path, body, signal, headers) {
   const sent = path === "auth/authenticate" ? null : token.get();
-  const response = await fetch(path === "decode" ? "api/decode" : `api/v3/${path}`, {
+  const response = await fetch(CONVERSIONS.includes(path) ? `api/${path}` : `api/v3/${path}`, {
     method: "POST",
     headers: { "X-Quorate-Console": "1", ...headers, ...(sent && { Authorization: sent }) },
     body,

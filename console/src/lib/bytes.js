@@ -74,3 +74,9 @@ export function prefixEnd(prefix) {
 
 /** The fields of a request for all keys with this prefix. @param {Bytes} prefix */
 export const prefixRange = (prefix) => ({ key: btoa(prefix || "\0"), range_end: btoa(prefixEnd(prefix)) });
+
+/** Any bytes as one word for bash. @param {Bytes} bytes */
+export function shellWord(bytes) {
+  const escaped = bytes.replace(/[^\w/.-]/g, hexEscapes);
+  return bytes && escaped === bytes ? bytes : `$'${escaped}'`;
+}

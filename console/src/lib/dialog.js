@@ -12,7 +12,8 @@ import { button, explain, notice } from "./widgets.js";
  * @param {string} options.action The label of the submit button.
  * @param {boolean} [options.isDestructive]
  * @param {AbortSignal} options.signal Closes the dialog.
- * @param {() => Promise<Child | void>} options.submit What it returns or throws is shown, and the dialog stays open.
+ * @param {(closed: AbortSignal) => Promise<Child | void>} options.submit What it returns or throws is shown, and the
+ *   dialog stays open.
  */
 export function openDialog({ title, content, action, isDestructive, signal, submit }) {
   if (signal.aborted) return;
@@ -23,13 +24,17 @@ export function openDialog({ title, content, action, isDestructive, signal, subm
   const form = h("form", h("h2", title), content, problem, h("div.row.end", cancel, confirm));
   const dialog = h("dialog", { "aria-label": title }, form);
 
-  dialog.onclose = () => dialog.remove();
+  const closed = new AbortController();
+  dialog.onclose = () => {
+    closed.abort();
+    dialog.remove();
+  };
   form.onsubmit = async (event) => {
     event.preventDefault();
     // A disabled button would lose the focus.
     if (confirm.ariaDisabled) return;
     confirm.ariaDisabled = "true";
-    const outcome = await submit().catch((error) => notice("bad", explain(error)));
+    const outcome = await submit(closed.signal).catch((error) => notice("bad", explain(error)));
     confirm.ariaDisabled = null;
     if (outcome) show(problem, outcome);
     else dialog.close();
@@ -49,3 +54,6 @@ export function openDialog({ title, content, action, isDestructive, signal, subm
 
 /** @param {string} label @param {HTMLElement} control */
 export const field = (label, control) => h("label.field", h("span", label), control);
+
+/** A checkbox or a radio button with its label. @param {HTMLElement} control @param {...Child} label */
+export const option = (control, ...label) => h("label.option.muted", control, h("span", ...label));

@@ -1,0 +1,23 @@
+// The command that undoes an upload covers all of its keys, and few others.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { undoCommand } from "../src/files/undo.js";
+
+/** The arguments of each command for new keys. @param {Bytes[]} keys */
+function argumentsFor(...keys) {
+  const writes = keys.map((key) => ({ key, value: "" }));
+  return undoCommand(writes, "5").replaceAll("etcdctl revert --rev 5 ", "").replaceAll("--delete-new -- ", "");
+}
+
+test("keys share a command if they share their first level", () => {
+  assert.equal(argumentsFor("/a/b/1", "/a/b/2", "/c/d", "e"), "--prefix /a/b/ && /c/d && e");
+});
+
+test("many commands are replaced by one", () => {
+  assert.equal(argumentsFor(..."123456789".split("").map((digit) => `k${digit}`)), "--prefix k");
+});
+
+test("an argument is quoted for the shell, and ends before a zero byte", () => {
+  assert.equal(argumentsFor("/a/b c\0d"), "--prefix $'/a/b\\x20c'");
+});
