@@ -17,6 +17,7 @@
 mod entries;
 mod error;
 mod file;
+mod flow;
 mod json;
 mod range_response;
 mod read;
@@ -30,4 +31,5 @@ mod yaml;
 pub use entries::{Entries, Entry};
 pub use error::Error;
 pub use file::{File, Incomplete};
+pub use flow::check_memory;
 pub use write::{Format, Writer};
