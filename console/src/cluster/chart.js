@@ -9,8 +9,8 @@ import { toneOf } from "./prose.js";
 /** @import { Sample } from "./samples.js" */
 /** @import { Marker, Timeline } from "./timeline.js" */
 
-/** A longer time without a sample interrupts the line. */
-const GAP_SECONDS = 8;
+/** A longer time without a sample interrupts the line. Members take one every 15 seconds. */
+const GAP_SECONDS = 20;
 const TOOLTIP_EVENTS_MAX = 4;
 
 /** The next round number, whose half is round too. @param {number} value */

@@ -11,7 +11,7 @@ use super::records::{Records, is_start, peer};
 use crate::words::duration;
 
 pub(crate) const CHANGED: &str = "leader-changed";
-/// A longer time without a leader is mentioned.
+/// A longer time without a leader is an event.
 const OUTAGE_SECONDS_MIN: f64 = 3.0;
 
 /// A term with a leader, and how it has ended.
@@ -50,7 +50,8 @@ pub(super) fn events(records: &Records, terms: &[Leadership]) -> Vec<Event> {
     });
     let changes = terms.windows(2).filter_map(|pair| change(records, &pair[0], &pair[1]));
     let loss = terms.last().filter(|_| !records.has_leader).map(|last| loss(records, last));
-    first.into_iter().chain(changes).chain(loss).collect()
+    let outages = terms.windows(2).filter_map(|pair| outage(records, &pair[0], &pair[1]));
+    first.into_iter().chain(outages).chain(changes).chain(loss).collect()
 }
 
 fn change(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event> {
@@ -60,15 +61,12 @@ fn change(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event
     let change = match ending.target {
         Some(target) if target == new.leader => format!("{member} handed over to {leader}"),
         Some(target) => format!("{member} handed over to {}, but {leader} was elected", records.name(target)),
-        None if old.leader == new.leader => format!("{leader} was elected again"),
+        None if old.leader == new.leader => format!("{leader} was elected again after its term had ended"),
         None => format!("{leader} replaced {member} as the leader"),
     };
 
-    let outage = ending.time.map(|lost| new.time - lost).filter(|seconds| *seconds >= OUTAGE_SECONDS_MIN);
-    let between = match may_hide_leaders(records, old.term, new.term) {
-        true => Some(format!("the records may lack leaders between the terms {} and {}", old.term, new.term)),
-        false => outage.map(|seconds| format!("there was no leader for {}", duration(seconds))),
-    };
+    let between = may_hide_leaders(records, old.term, new.term)
+        .then(|| format!("the records may lack leaders between the terms {} and {}", old.term, new.term));
 
     Some(Event {
         time: new.time,
@@ -81,6 +79,22 @@ fn change(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event
         leader,
         term: new.term,
     })
+}
+
+/// A long time between two leaders. The change at its end has the cause.
+fn outage(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event> {
+    let time = old.ending.as_ref()?.time.filter(|lost| new.time - lost >= OUTAGE_SECONDS_MIN)?;
+    let member = records.name(old.leader);
+    let summary = format!("the cluster lost its leader {member}, and had none for {}", duration(new.time - time));
+    let event = Event {
+        time,
+        kind: "outage".to_owned(),
+        severity: Severity::Critical.into(),
+        member,
+        summary,
+        ..Event::default()
+    };
+    (!may_hide_leaders(records, old.term, new.term)).then_some(event)
 }
 
 /// Whether terms were skipped while no majority was recording. Usually their elections have just failed.

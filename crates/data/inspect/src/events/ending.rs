@@ -97,7 +97,13 @@ impl<'a> Term<'a> {
     fn time_of_loss(&self) -> Option<f64> {
         match self.end {
             Some(end) if !is_start(end) && end.kind() != Kind::Deposed => Some(end.time),
-            _ => self.latest_loss().filter(|_| self.records.is_majority(self.losses.len())),
+            _ => {
+                let others = self.records.by_member.keys().filter(|id| **id != self.leader);
+                let has_lost = |id: u64| self.losses.iter().any(|loss| loss.member == id);
+                let without =
+                    others.filter(|id| has_lost(**id) || (self.was_seen_down() && self.absence(**id).is_some()));
+                self.latest_loss().filter(|_| self.records.is_majority(without.count()))
+            }
         }
     }
 

@@ -125,9 +125,15 @@ fn a_member_that_is_cut_off_claims_no_outage() {
 }
 
 #[test]
-fn an_outage_begins_when_the_leader_loses_its_quorum() {
-    let evidence = change(["8 QUORUM_LOST 2 23", "7 STOPPED 2, 11 STARTED 2", "1 LEADER_SILENT 2 1"]).evidence;
-    assert!(evidence.ends_with("m2 was stopped; there was no leader for 4.0 s"), "{evidence}");
+fn an_outage_begins_when_no_majority_has_the_leader() {
+    let outages = |[m1, m2, m3]: [&str; 3]| -> Vec<String> {
+        let listed = events(&survey([m1, &format!("{m2}, {M2_WINS}"), m3]), 1000).events;
+        listed.into_iter().filter(|event| event.kind == "outage").map(|event| event.summary).collect()
+    };
+    let four_seconds = ["the cluster lost its leader m1, and had none for 4.0 s"];
+    assert_eq!(outages(["8 QUORUM_LOST 2 23", "7 STOPPED 2, 11 STARTED 2", "1 LEADER_SILENT 2 1"]), four_seconds);
+    assert_eq!(outages([MISSING, "8 LEADER_DOWN 2 1", "11 STARTED_AFTER_CRASH 2"]), four_seconds);
+    assert_eq!(outages([MISSING, "8 LEADER_DOWN 2 1", ""]), [""; 0]);
 }
 
 #[test]
