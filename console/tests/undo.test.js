@@ -7,7 +7,7 @@ import { undoCommand } from "../src/files/undo.js";
 /** The arguments of each command for new keys. @param {Bytes[]} keys */
 function argumentsFor(...keys) {
   const writes = keys.map((key) => ({ key, value: "" }));
-  return undoCommand(writes, "5").replaceAll("etcdctl revert --rev 5 ", "").replaceAll("--delete-new -- ", "");
+  return undoCommand(writes, 5n, 6n).replaceAll(/etcdctl revert --rev 5 --until-rev 6 |--delete-new /g, "");
 }
 
 test("keys share a command if they share their first level", () => {

@@ -1,4 +1,4 @@
-// The `etcdctl revert` that undoes an upload. It also reverts what others write below its prefix, so that is narrow.
+// The `etcdctl revert` that undoes an upload. Its prefixes are narrow, because the user must be able to read them.
 
 import { levels } from "../keys/path.js";
 import { shellWord } from "../lib/bytes.js";
@@ -21,13 +21,19 @@ function groupsOf(keys) {
   return names.map((name) => keys.filter((_, index) => firstLevels[index] === name));
 }
 
-/** @param {import("./plan.js").Write[]} writes @param {Int64} revision One before them. */
-export function undoCommand(writes, revision) {
+/**
+ * @param {import("./plan.js").Write[]} writes
+ * @param {bigint} before A revision before them.
+ * @param {bigint} [last] That of the last one, if it is known.
+ */
+export function undoCommand(writes, before, last) {
+  const revisions = last ? `--rev ${before} --until-rev ${last}` : `--rev ${before}`;
   const deleteNew = writes.some(({ before }) => !before) ? " --delete-new" : "";
   const commands = groupsOf(writes.map(({ key }) => key)).map((keys) => {
     const shared = sharedPrefix(keys);
     const prefix = keys.some((key) => key !== shared) ? " --prefix" : "";
-    return `etcdctl revert --rev ${revision}${prefix}${deleteNew} -- ${shellWord(shared)}`;
+    const separator = shared.startsWith("-") ? " --" : "";
+    return `etcdctl revert ${revisions}${prefix}${deleteNew}${separator} ${shellWord(shared)}`;
   });
   return commands.join(" && ");
 }

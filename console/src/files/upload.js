@@ -14,18 +14,23 @@ import { checkedBatches, split, writeBatches } from "./write.js";
 /** @import { Plan } from "./plan.js" */
 
 /** What was written, and how to undo it. @param {Plan} plan @param {import("./write.js").Outcome} outcome */
-function report({ writes, revision }, { written, first, isConflict, error, isUncertain }) {
+function report({ writes, revision }, { written, revisions, isConflict, error, isUncertain }) {
   const isComplete = written === writes.length;
   const cause = isConflict ? "A key has changed since the preview." : error ? explain(error) : "It was cancelled.";
   const doubt = isUncertain ? ", and the next transaction may have been" : "";
   const part = `${count(written)} of ${plural(writes.length, "change")} were written${doubt}.`;
+
+  const before = revisions.length ? revisions[0] - 1n : BigInt(revision);
+  const last = isUncertain ? undefined : revisions.at(-1);
+  const isAlone = last === before + BigInt(revisions.length);
+  const others = ` It also undoes what others have changed there ${last ? "during the upload" : "since"}.`;
   return notice(
     isComplete ? "good" : "bad",
     isComplete
       ? h("strong", `The upload has changed ${plural(written, "key")}.`)
       : [h("strong", "The upload has stopped. "), `${cause} ${part} Upload the file again to write the rest.`],
-    h("p", "Until the next compaction, this command undoes it. Check its preview, which includes any later changes."),
-    copyable(undoCommand(writes, first ? `${BigInt(first) - 1n}` : revision)),
+    h("p", "Until the next compaction, this command undoes it.", !isAlone && others),
+    copyable(undoCommand(writes, before, last)),
   );
 }
 

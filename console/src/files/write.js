@@ -8,9 +8,9 @@ import { batchesOf, isTooLarge, withinLimits } from "./batches.js";
 
 /** @import { Write } from "./plan.js" */
 /**
- * `first` is the revision of the first write. `isUncertain` means that one more transaction may have taken effect.
+ * `revisions` are those of the transactions. `isUncertain` means that one more may have taken effect.
  *
- * @typedef {{ written: number, first?: Int64, isConflict?: boolean, error?: unknown, isUncertain?: boolean }} Outcome
+ * @typedef {{ written: number, revisions: bigint[], isConflict?: boolean, error?: unknown, isUncertain?: boolean }} Outcome
  */
 
 /** InvalidArgument, PermissionDenied, ResourceExhausted and Unauthenticated. Such a transaction had no effect. */
@@ -75,14 +75,14 @@ function refusal(error, batch) {
  */
 export async function writeBatches(batches, signal, onProgress) {
   /** @type {Outcome} */
-  const outcome = { written: 0 };
+  const outcome = { written: 0, revisions: [] };
   for (const batch of batches) {
     if (signal.aborted) break;
     onProgress(outcome.written);
     try {
       const { header, succeeded } = await call("kv/txn", txnOf(batch));
       if (!succeeded) return { ...outcome, isConflict: true };
-      outcome.first ??= header.revision;
+      outcome.revisions.push(BigInt(header.revision ?? 0));
       outcome.written += batch.length;
     } catch (error) {
       return { ...outcome, error, isUncertain: !(error instanceof ApiError && REFUSALS.includes(error.code ?? 0)) };

@@ -60,6 +60,15 @@ impl Keys {
         }
     }
 
+    /// Skips the keys before `key`, and takes that one if it exists.
+    pub async fn seek(&mut self, key: &[u8]) -> Result<Option<KeyValue>> {
+        let mut last = None;
+        while self.peek().await?.is_some_and(|kv| kv.key <= key) {
+            last = self.next().await?;
+        }
+        Ok(last.filter(|kv| kv.key == key))
+    }
+
     /// The next key, without taking it.
     pub async fn peek(&mut self) -> Result<Option<&KeyValue>> {
         match self {

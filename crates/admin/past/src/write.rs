@@ -3,6 +3,7 @@
 //! Each write is guarded by the revision that the preview has shown, so no concurrent change is overwritten.
 
 use std::iter::Peekable;
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use inspect::words::{count, grouped};
@@ -52,6 +53,7 @@ pub struct Writer {
     guards: Vec<Compare>,
     applied: usize,
     txns: usize,
+    revisions: Option<RangeInclusive<i64>>,
     /// The end of `3 of 5 keys were reverted`.
     of_all: String,
     keys_max: usize,
@@ -61,7 +63,7 @@ impl Writer {
     /// For `keys` changes. Messages say that keys were `done`.
     pub fn new(client: Client, keys: usize, done: &str) -> Writer {
         let of_all = format!("of {} were {done}", count(keys as u64, "key"));
-        Writer { client, guards: Vec::new(), applied: 0, txns: 0, of_all, keys_max: TXN_KEYS_MAX }
+        Writer { client, guards: Vec::new(), applied: 0, txns: 0, revisions: None, of_all, keys_max: TXN_KEYS_MAX }
     }
 
     /// The number of changes that were made.
@@ -72,6 +74,16 @@ impl Writer {
     /// The number of txns that have made them.
     pub fn txns(&self) -> usize {
         self.txns
+    }
+
+    /// The revisions of the first and the last of those txns.
+    pub fn revisions(&self) -> Option<RangeInclusive<i64>> {
+        self.revisions.clone()
+    }
+
+    /// Whether no other client has written between those txns.
+    pub fn was_alone(&self) -> bool {
+        self.revisions().map_or(0, Iterator::count) == self.txns
     }
 
     /// Makes every later txn also require that `key` still has the version `seen`, or is still missing.
@@ -104,16 +116,17 @@ impl Writer {
             before: Some(KeyValue { key: change.key().clone(), mod_revision: -1, ..KeyValue::default() }),
             after: change.after.clone().map(|kv| KeyValue { value: vec![0; kv.value.len()].into(), ..kv }),
         };
-        let mut batch: Vec<Change> = batch.iter().map(blank).collect();
-        loop {
-            match self.client.txn(txn(&batch, &self.guards)).await {
-                Err(error) if batch.len() > 1 && is_too_large(&error) => {
-                    batch.truncate(batch.len() / 2);
-                    self.keys_max = batch.len() + self.guards.len();
-                }
-                result => return result.map(drop),
+        let blanks: Vec<Change> = batch.iter().map(blank).collect();
+        let mut rest = &blanks[..];
+        while !rest.is_empty() {
+            let keys = rest.len().min(self.keys_max - self.guards.len());
+            match self.client.txn(txn(&rest[..keys], &self.guards)).await {
+                Ok(_) => rest = &rest[keys..],
+                Err(error) if keys > 1 && is_too_large(&error) => self.keys_max = keys / 2 + self.guards.len(),
+                Err(error) => return Err(error),
             }
         }
+        Ok(())
     }
 
     /// Makes changes in their order, in as few txns as possible. `progress` gets a text before each txn.
@@ -126,6 +139,8 @@ impl Writer {
                 Ok(response) if response.succeeded => {
                     self.applied += keys;
                     self.txns += 1;
+                    let revision = response.header.unwrap_or_default().revision;
+                    self.revisions = Some(self.revisions().map_or(revision, |it| *it.start())..=revision);
                     changes = &changes[keys..];
                 }
                 Ok(_) => return Err(WriteError::Conflict { done }),

@@ -25,6 +25,12 @@ pub enum Incomplete {
     /// The output of `get` counts other keys than it has.
     #[error("this output of `get` lacks keys of its range; get them without --limit and without filters")]
     Limited,
+    /// The output of `get` may be that of a single key, or of a part of a prefix.
+    #[error(
+        "the output of `get` does not tell which keys were requested. Use a dump, or give the prefix of \
+         `get --prefix` to `etcdctl load --source-prefix`"
+    )]
+    UnknownRange,
 }
 
 impl File {

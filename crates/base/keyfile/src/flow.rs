@@ -30,7 +30,11 @@ pub fn check_memory(mut file: &[u8]) -> Result<()> {
 /// Parses the text with `@` for each opening character. That is valid within a scalar, and cannot begin a token.
 fn first_error(mut file: &[u8]) -> Option<(usize, usize)> {
     let mut text = Text::new(&mut file);
-    let characters = std::iter::from_fn(|| text.take()).map(|it| if is_opening(it) { '@' } else { it });
+    let characters = std::iter::from_fn(|| {
+        let character = text.take()?;
+        // A dump may have an empty mapping.
+        Some(if is_opening(character) && (character, text.peek()) != ('{', Some('}')) { '@' } else { character })
+    });
 
     let mut depth = 0;
     for event in Parser::new_from_iter(characters) {
@@ -66,6 +70,7 @@ mod tests {
 
         assert_eq!(line(format!("keys:\n  a: '{list}'\n  b: |\n    {list}\n  c: x{list}")), None);
         assert_eq!(line(format!("{{\"keys\": {{\"a\": \"{list}\"}}}}")), None);
+        assert_eq!(line(format!("keys: {{}}\nleased:\n  a: '{list}'")), None);
         assert_eq!(line("keys: {a: b}".to_owned()), None);
     }
 }

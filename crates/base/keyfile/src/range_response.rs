@@ -40,7 +40,8 @@ impl RangeResponse {
             return Err(Error::new(1, problem));
         }
         let is_whole = !self.has_more && self.count == self.entries.len();
-        Ok(File { prefix: None, entries: self.entries, incomplete: (!is_whole).then_some(Incomplete::Limited) })
+        let incomplete = Some(if is_whole { Incomplete::UnknownRange } else { Incomplete::Limited });
+        Ok(File { prefix: None, entries: self.entries, incomplete })
     }
 
     fn read_list(&mut self, tokens: &mut dyn Tokens, line: usize) -> Result<()> {

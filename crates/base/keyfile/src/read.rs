@@ -78,8 +78,9 @@ fn read_document(tokens: &mut dyn Tokens, needs_marker: bool) -> Result<File> {
             }
             b"prefix" => file.prefix = Some(tokens.value(&field, line)?),
             b"keys" | b"leased" => read_entries(tokens, &field, line, &mut file.entries)?,
-            b"complete" if tokens.value(&field, line)?.eq_ignore_ascii_case(b"true") => {}
-            b"complete" => return Err(Error::new(line, "the last line must be `complete: true`")),
+            // A key that is appended to the file continues this value.
+            b"complete" if tokens.value(&field, line).is_ok_and(|value| value.eq_ignore_ascii_case(b"true")) => {}
+            b"complete" => return Err(Error::new(line, "the last line must be `complete: true`; add keys above it")),
             _ => return Err(unknown(&field, line)),
         }
         fields.push(field);

@@ -196,7 +196,7 @@ fn the_output_of_get_is_read_with_its_empty_values_and_leases() {
     };
     assert_eq!(pairs(&get(r#","count":2"#)), "/a/c1=|/a/c2=1");
     let file = read(get(r#","count":"2""#)).unwrap();
-    assert_eq!((file.incomplete, file.covered_prefix()), (None, &b"/a/c"[..]));
+    assert_eq!((file.incomplete, file.covered_prefix()), (Some(Incomplete::UnknownRange), &b"/a/c"[..]));
     assert_eq!(file.entries.iter().map(|entry| entry.is_leased).collect::<Vec<_>>(), [false, true]);
 
     for limited in [r#","more":true,"count":2"#, r#","count":3"#, ""] {
@@ -216,4 +216,22 @@ fn only_a_whole_file_with_keys_allows_pruning() {
     assert_eq!(incomplete(r#"{"keys": {"a": 1}}"#), None);
     assert_eq!(incomplete(&Writer::new(Format::Yaml, b"a").finish()), Some(Incomplete::Empty));
     assert_eq!(incomplete(r#"{"header":{"revision":1}}"#), Some(Incomplete::Empty));
+}
+
+#[test]
+fn a_line_without_a_key_is_named_although_the_parser_fails_later() {
+    for line in ["  /a/new:1", "  /a/new = 1", "<<<<<<< HEAD", "  two"] {
+        for before in ["'x'\n  # a comment", "|-\n    one"] {
+            assert_refused(format!("---\nkeys:\n  /a/b: {before}\n{line}\n  /a/c: 1\n"), 5, "is not `KEY: VALUE`");
+        }
+    }
+    assert_refused("keys:\n  /j: 1\n  /k:1\n", 3, "is not `KEY: VALUE`");
+    assert_refused("keys:\n  /j: 1\ncomplete: true\n  /k: 1\n", 3, "add keys above it");
+}
+
+#[test]
+fn json_is_written_without_escapes() {
+    let mut writer = Writer::new(Format::Yaml, b"a");
+    writer.add(b"a", br#"{"b": "\n"}"#, false);
+    assert!(writer.finish().contains(r#"a: '{"b": "\n"}'"#));
 }

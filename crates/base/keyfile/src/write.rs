@@ -99,9 +99,20 @@ fn yaml_entry(out: &mut String, key: &[u8], value: &[u8]) {
 fn yaml_scalar(bytes: &[u8]) -> String {
     match text(bytes) {
         Some(text) if has_invisible_edge(text) => quoted(text),
+        Some(text) if is_clearer_in_single_quotes(text) => format!("'{text}'"),
         Some(text) => scalar(text),
         None => binary(bytes),
     }
+}
+
+/// Whether the text needs quotes, and has escapes only for double quotes and backslashes, as JSON does.
+fn is_clearer_in_single_quotes(text: &str) -> bool {
+    const ESCAPED: [char; 2] = ['"', '\\'];
+    if !text.contains(ESCAPED) || text.contains('\'') || scalar(text) == text {
+        return false;
+    }
+    let rest = text.replace(ESCAPED, "");
+    quoted(&rest) == format!("\"{rest}\"")
 }
 
 fn json_string(bytes: &[u8]) -> String {

@@ -26,6 +26,36 @@ struct Source<'a> {
     attached_comments: VecDeque<Position>,
     /// The last line whose indentation has a tab.
     tab_line: usize,
+    /// What the current line has had so far.
+    line: Line,
+    /// The lines after the last scalar that have text, but no key. The parser notices them only in a later line.
+    keyless_lines: VecDeque<usize>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Line {
+    #[default]
+    Blank,
+    Text,
+    /// The last character was a colon.
+    Colon,
+    /// It has a key, or is a comment.
+    Valid,
+}
+
+impl Source<'_> {
+    fn classify(&mut self, character: char, line: usize) {
+        self.line = match (self.line, character) {
+            (Line::Text, '\n') => {
+                self.keyless_lines.push_back(line);
+                Line::Blank
+            }
+            (_, '\n') | (Line::Blank, ' ' | '\t') => Line::Blank,
+            (Line::Valid, _) | (Line::Blank, '#') | (Line::Colon, ' ' | '\t') => Line::Valid,
+            (_, ':') => Line::Colon,
+            _ => Line::Text,
+        };
+    }
 }
 
 struct Characters<'a>(Rc<RefCell<Source<'a>>>);
@@ -37,6 +67,7 @@ impl Iterator for Characters<'_> {
         let source = &mut *self.0.borrow_mut();
         let position = source.text.position();
         let character = source.text.take()?;
+        source.classify(character, position.0);
         if character == ' ' || character == '\t' {
             let (line, column) = *source.blanks.get_or_insert(position);
             if character == '\t' && column == 0 {
@@ -54,7 +85,14 @@ impl Iterator for Characters<'_> {
 
 impl<'a> Yaml<'a> {
     pub fn new(text: Text<'a>) -> Yaml<'a> {
-        let source = Source { text, blanks: None, attached_comments: VecDeque::new(), tab_line: 0 };
+        let source = Source {
+            text,
+            blanks: None,
+            attached_comments: VecDeque::new(),
+            tab_line: 0,
+            line: Line::Blank,
+            keyless_lines: VecDeque::new(),
+        };
         let source = Rc::new(RefCell::new(source));
         Yaml { parser: Parser::new_from_iter(Characters(source.clone())), source, has_document: false, has_root: false }
     }
@@ -64,10 +102,22 @@ impl<'a> Yaml<'a> {
         let source = &mut *self.source.borrow_mut();
         source.text.check()?;
         source.text.end_token();
+        if let Ok((parsed @ (Event::Scalar(..) | Event::DocumentStart(true)), span)) = &event {
+            // A block ends at the beginning of the next line.
+            let is_block = matches!(parsed, Event::Scalar(_, ScalarStyle::Literal | ScalarStyle::Folded, ..));
+            let next_line = span.end.line() + usize::from(!is_block);
+            source.keyless_lines.drain(..source.keyless_lines.partition_point(|line| *line < next_line));
+        }
+
         event.map_err(|error| match error.marker().line() {
             line if source.tab_line == line || source.tab_line == line + 1 => {
                 Error::new(source.tab_line, "the line is indented with a tab; YAML needs spaces")
             }
+            line if source.keyless_lines.front().is_some_and(|keyless| *keyless < line) => Error::new(
+                source.keyless_lines[0],
+                "the line is not `KEY: VALUE`. Check the space after its colon and its indentation, or remove it if it \
+                 marks a conflict of Git",
+            ),
             line => Error::new(
                 line,
                 format!("{}. Check the indentation, and put values with special characters in quotes", error.info()),

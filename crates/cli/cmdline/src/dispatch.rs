@@ -87,7 +87,9 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &Ar
         }
         Parsed::UsageError(path, text) => {
             out::error_line(format_args!("Error: {text}\n{}", help::usage(program, &path)));
-            Err(if program.repeats_errors { Failure::new(Exit::Error, text) } else { Failure::silent(Exit::Error) })
+            // For `grep`, 1 means that nothing matches.
+            let exit = if path.first().is_some_and(|it| it.name() == "grep") { Exit::Program(2) } else { Exit::Error };
+            Err(if program.repeats_errors { Failure::new(exit, text) } else { Failure::silent(exit) })
         }
         Parsed::Run(path, matches) => {
             if is_for_program(program, &matches) {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::ArgMatches;
 use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, given};
 use cmdline::cancellation::Cancellation;
-use cmdline::fail::{Failure, Result};
+use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
@@ -66,6 +66,16 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         ));
     };
     let path = given(&OUTPUT, matches).filter(|path| path != "-").map(PathBuf::from);
+    let archive = std::fs::canonicalize(ARCHIVE.value(matches));
+    if path
+        .as_ref()
+        .and_then(|path| path.canonicalize().ok())
+        .zip(archive.ok())
+        .is_some_and(|(path, archive)| path.starts_with(archive))
+    {
+        return Err(Failure::arguments("--output would replace a file of --archive; name another file"));
+    }
+
     let session = reading_session(matches).await?;
     let has_json_name = path.as_ref().and_then(|path| path.extension()).is_some_and(|extension| extension == "json");
     let format = if is_json(&session)? || has_json_name { Format::Json } else { Format::Yaml };
@@ -112,7 +122,14 @@ async fn write(
         }
     }
 
-    output.write(&writer.finish())?;
+    let last = writer.finish();
+    // The prefix may be mistyped.
+    if counts.written == 0 && output.replaces_more_than(last.len()) {
+        let text = "there is no key to dump, so the earlier --output is kept. Check the prefix, or remove that file";
+        return Err(Failure::new(Exit::Error, text));
+    }
+
+    output.write(&last)?;
     output.finish()?;
     Ok(counts)
 }

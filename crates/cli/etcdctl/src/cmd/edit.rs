@@ -64,7 +64,16 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             return Err(Failure::new(Exit::Io, text));
         }
     };
-    let value = without_added_line_break(&current.value, &edited);
+    let value = without_additions(&current.value, &edited);
+    // nano and vim leave unsaved work in a file beside the edited one.
+    if let Err(failure) = &ended
+        && (value == current.value || value.is_empty())
+        && fs::read_dir(directory.path()).is_ok_and(|files| files.count() > 1)
+    {
+        let text = failure.text.as_deref().unwrap_or("interrupted");
+        let text = format!("{text}. What the editor has left is in {}", directory.keep().display());
+        return Err(Failure::new(failure.exit, text));
+    }
     if value == current.value {
         return ended.and_then(|()| report(&key, false, is_json));
     }
@@ -73,15 +82,25 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return ended.and(Err(Failure::new(Exit::Error, text)));
     }
 
+    let breaks_json = is_json_document(&current.value) && !is_json_document(value);
     let written = match ended {
         Ok(()) => {
             cancellation.or(write(&session, current, value)).await.unwrap_or_else(|signal| Err(signal.failure("")))
         }
         Err(failure) => Err(failure),
     };
-    let Err(mut failure) = written else { return report(&key, true, is_json) };
+    let Err(mut failure) = written else {
+        if breaks_json {
+            let revert = advice::command("etcdctl revert");
+            out::warning(&format!(
+                "the value was valid JSON, and is not any more. `{revert} {}` undoes the edit",
+                argument(&key)
+            ));
+        }
+        return report(&key, true, is_json);
+    };
     drop(directory.keep());
-    failure.text = Some(format!("{}. {}", failure.text.as_deref().unwrap_or("interrupted"), keep(&path, value.len())));
+    failure.text = Some(format!("{}. {}", failure.text.as_deref().unwrap_or("interrupted"), keep(&path, value)));
     Err(failure)
 }
 
@@ -128,8 +147,10 @@ async fn run_editor(mut editor: OsString, path: &Path, cancellation: &mut Cancel
     Err(Failure::new(Exit::Error, text))
 }
 
-/// Removes the line break with which an editor ends the last line of a value that had none.
-fn without_added_line_break<'a>(original: &[u8], edited: &'a [u8]) -> &'a [u8] {
+/// Removes the byte order mark and the last line break that an editor adds to a value without them.
+fn without_additions<'a>(original: &[u8], edited: &'a [u8]) -> &'a [u8] {
+    let mark = "\u{feff}".as_bytes();
+    let edited = edited.strip_prefix(mark).filter(|_| !original.starts_with(mark)).unwrap_or(edited);
     match edited.strip_suffix(b"\n") {
         Some(rest) if original.ends_with(b"\r") => rest,
         Some(rest) if !original.ends_with(b"\n") => rest.strip_suffix(b"\r").unwrap_or(rest),
@@ -152,18 +173,30 @@ async fn write(session: &Session, current: KeyValue, value: &[u8]) -> Result<()>
 }
 
 /// Leaves the value that would have been written in the file, and says where it is.
-fn keep(path: &Path, value_bytes: usize) -> String {
-    // An editor may have replaced the file. If these steps fail, the edit is still there, in a private directory.
-    drop(fs::set_permissions(path, Permissions::from_mode(FILE_MODE)));
-    drop(OpenOptions::new().write(true).open(path).and_then(|file| file.set_len(value_bytes as u64)));
+fn keep(path: &Path, value: &[u8]) -> String {
+    // An editor may have replaced the file by another or by a link. If this fails, the edit is still there.
+    let replace = || {
+        let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+        file.write_all(value)?;
+        file.persist(path).map_err(|refused| refused.error)
+    };
+    drop(replace());
     format!("Your edit is in {}", path.display())
+}
+
+/// Whether the value is an object or an array of JSON.
+fn is_json_document(value: &[u8]) -> bool {
+    serde_json::from_slice::<serde_json::Value>(value).is_ok_and(|json| json.is_object() || json.is_array())
 }
 
 fn report(key: &[u8], is_changed: bool, is_json: bool) -> Result<()> {
     out::line(&match (is_json, is_changed) {
         (true, _) => json!({ "key": base64(key), "changed": is_changed }).to_string(),
         (false, true) => format!("Changed {}.", name(key)),
-        (false, false) => "The value is unchanged, so nothing was written.".to_owned(),
+        (false, false) => {
+            "The value is unchanged, so nothing was written. An editor with a window needs a flag such as --wait."
+                .to_owned()
+        }
     })
 }
 
@@ -172,10 +205,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_line_break_that_the_value_did_not_have_is_removed() {
+    fn only_what_an_editor_adds_by_itself_is_removed() {
         for (original, edited, value) in [
             ("a", "b\n", "b"),
             ("a", "b", "b"),
+            ("a", "\u{feff}b", "b"),
+            ("\u{feff}a", "\u{feff}b", "\u{feff}b"),
             ("a", "b\n\n", "b\n"),
             ("", "b\n", "b"),
             ("a\n", "b\n", "b\n"),
@@ -183,7 +218,7 @@ mod tests {
             ("a\r\nb", "a\r\nb\r\n", "a\r\nb"),
             ("a\r", "a\r\n", "a\r"),
         ] {
-            assert_eq!(without_added_line_break(original.as_bytes(), edited.as_bytes()), value.as_bytes());
+            assert_eq!(without_additions(original.as_bytes(), edited.as_bytes()), value.as_bytes());
         }
     }
 }

@@ -15,13 +15,14 @@ use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
 use inspect::words::{count, grouped};
 use past::{Change, WriteError, Writer};
-use proto::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest};
+use proto::etcdserverpb::LeaseTimeToLiveRequest;
 use quorate_client::Client;
 use syntax::go::number::parse_int;
 
 use self::input::{Input, Prefixes};
 use self::plan::{Leases, Plan};
-use self::report::Preview;
+use self::report::{Preview, Undoing};
+use self::undo::Undo;
 use super::confirm::interrupted;
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
@@ -39,6 +40,9 @@ const LEASE: Flag = Flag::text(
     "Create the keys that had a lease with this one (in hexadecimal), or with 0 as permanent keys",
 );
 
+/// The number of batches that are tried before the first write.
+const REHEARSED_BATCHES_MAX: usize = 100;
+
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
@@ -50,7 +54,7 @@ Up to 128 keys and 1 MiB change atomically, if the cluster's limits allow it. A 
 After an interruption, the same command does the rest.
 
 --prune names a prefix in the cluster, so it follows --dest-prefix. It refuses a file that is empty or partial, and a
-prefix that is wider than the file's.
+prefix that is wider than the file's. The output of `get` does not tell its prefix, so it also needs --source-prefix.
 
 A key that has a lease is changed or pruned only with --leased. One that had a lease when it was dumped is created only
 with --lease. The lease of an existing key never changes.
@@ -112,16 +116,16 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
 
     let reported = match is_json {
-        true => report::json(&plan, &writer, is_atomic, undo.as_deref()),
-        false => report::outcome(&writer, undo.as_deref()),
+        true => report::json(&plan, &writer, is_atomic, undo.as_ref()),
+        false => report::outcome(&writer, undo.as_ref()),
     };
     result.and(reported)
 }
 
 fn prefixes(matches: &ArgMatches) -> Result<Prefixes> {
     let prefix = |flag: &Flag| match given(flag, matches) {
-        // A forgotten value must not swallow --dry-run.
-        Some(value) if COMMAND.flags.iter().any(|known| value.strip_prefix("--") == Some(known.name)) => {
+        // A forgotten value must not swallow --dry-run or --endpoints.
+        Some(value) if value.starts_with('-') => {
             Err(Failure::arguments(format!("--{} needs a prefix, but is followed by {value}", flag.name)))
         }
         value => Ok(value.map(String::into_bytes)),
@@ -146,58 +150,74 @@ async fn check_lease(client: &Client, lease: Option<i64>) -> Result<()> {
 }
 
 /// Finds the cluster's limits and the user's permissions before the first write. Trying every batch would double the
-/// time of a load, so it tries the largest change and both ends of the range.
+/// time of a large load, so of the later ones it tries only the largest change and the last one.
 async fn rehearse(writer: &mut Writer, plan: &Plan<'_>) -> Result<()> {
-    let first = writer.batch(&mut plan.changes().peekable());
-    let mut singles = Vec::new();
     if plan.len() > 1 {
-        singles.extend(plan.changes().max_by_key(Change::size_bytes));
-        singles.extend(plan.changes().next_back());
+        for change in plan.changes().max_by_key(Change::size_bytes).into_iter().chain(plan.changes().next_back()) {
+            rehearse_batch(writer, &[change]).await?;
+        }
     }
 
-    for batch in singles.chunks(1).chain((!first.is_empty()).then_some(&first[..])) {
-        let Err(error) = writer.rehearse(batch).await else { continue };
-        let text = match &batch[0] {
-            change @ Change { after: Some(kv), .. } if past::is_too_large(&error) => format!(
-                "the key {} with its value of {} bytes is too large ({error}); nothing was changed. Remove it from the \
-                 file, or raise --max-request-bytes of the members and of etcdctl",
-                name(change.key()),
-                grouped(kv.value.len() as u64),
-            ),
-            _ => format!("{error}; nothing was changed"),
-        };
-        return Err(Failure::new(Exit::Error, text).caused_by(&error));
+    let mut changes = plan.changes().peekable();
+    for _ in 0..REHEARSED_BATCHES_MAX {
+        let batch = writer.batch(&mut changes);
+        if batch.is_empty() {
+            break;
+        }
+        rehearse_batch(writer, &batch).await?;
     }
     Ok(())
 }
 
-/// Writes the changes. `undo` is set if any of them may have been made.
+async fn rehearse_batch(writer: &mut Writer, batch: &[Change]) -> Result<()> {
+    let Err(error) = writer.rehearse(batch).await else { return Ok(()) };
+    let first = name(batch[0].key());
+    let text = match batch {
+        [Change { after: Some(kv), .. }, ..] if past::is_too_large(&error) => format!(
+            "the key {first} with its value of {} bytes is too large ({error}); nothing was changed. Remove it from \
+             the file, or raise --max-request-bytes of the members and of etcdctl",
+            grouped(kv.value.len() as u64),
+        ),
+        [_, .., last] => format!("{error} for a key from {first} to {}; nothing was changed", name(last.key())),
+        _ => format!("{error} for the key {first}; nothing was changed"),
+    };
+    Err(Failure::new(Exit::Error, text).caused_by(&error))
+}
+
+/// Writes the changes. `undoing` is set if any of them may have been made.
 async fn apply(
     client: &Client,
     writer: &mut Writer,
     plan: &Plan<'_>,
     is_atomic: bool,
-    undo: &mut Option<String>,
+    undoing: &mut Option<Undoing>,
 ) -> Result<()> {
-    // Reverting to the revision of the preview would also undo what others have written during the question.
-    let mut changes = plan.changes().peekable();
-    let key = changes.peek().expect("the plan has changes").key().clone();
-    let now = client.range(RangeRequest { key, count_only: true, ..RangeRequest::default() }).await?;
-    let command = undo::command(plan, now.header.unwrap_or_default().revision);
+    let undo = Undo::prepare(client, plan).await?;
     if !is_atomic {
         // The process may be killed before it can report anything.
-        out::error_line(format_args!("If the load is interrupted, repeat it, or undo it with `{command}`."));
+        out::error_line(format_args!(
+            "If the load is interrupted, repeat it, or undo it with `{}`. That also undoes a repetition, and what \
+             others change there from now on.",
+            undo.unbounded()
+        ));
     }
 
     let progress = Progress::new("loading");
+    let mut changes = plan.changes().peekable();
     let mut result = Ok(());
     while result.is_ok() && changes.peek().is_some() {
         let batch = writer.batch(&mut changes);
         result = writer.write(&batch, &|text| progress.set(text)).await;
     }
 
-    if writer.applied() > 0 || matches!(result, Err(WriteError::Uncertain { .. })) {
-        *undo = Some(command);
-    }
+    *undoing = match result {
+        Err(WriteError::Uncertain { .. }) => {
+            Some(Undoing { command: undo.unbounded(), others: Some("since the load began") })
+        }
+        _ => {
+            let others = (!writer.was_alone()).then_some("during the load");
+            undo.of_writes(writer).map(|command| Undoing { command, others })
+        }
+    };
     result.map_err(|error| interrupted(&error, "Run the command again, and check the new preview"))
 }

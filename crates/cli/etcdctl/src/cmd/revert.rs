@@ -26,6 +26,8 @@ use crate::global::{Session, record_connection};
 use crate::print::keys::{change_json, change_text};
 
 const REV: Flag = Flag::int("rev", "The revision to return to (default for a key: the one before its last change)");
+const UNTIL_REV: Flag =
+    Flag::int("until-rev", "Undo only the changes up to this revision, and skip the keys that have changed since");
 const PREFIX: Flag = Flag::switch("prefix", "Revert all keys with this prefix; needs --rev or --time");
 const DELETE_NEW: Flag = Flag::switch("delete-new", "Also delete the keys that did not exist at that revision");
 
@@ -44,6 +46,7 @@ revision.
 ",
     ..CommandSpec::new("revert [options] <key>", "Puts back an old or deleted key or prefix").flags(&[
         REV,
+        UNTIL_REV,
         PREFIX,
         DELETE_NEW,
         DRY_RUN,
@@ -67,6 +70,8 @@ struct Plan {
     changes: Vec<Change>,
     /// The keys that are newer than the revision, and stay.
     kept: u64,
+    /// The keys that have changed again after `--until-rev`.
+    changed_since: u64,
     /// The keys whose lease has ended.
     expired: u64,
     /// The nodes of API version 2 whose TTL has ended.
@@ -90,6 +95,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments(format!(
             "--rev needs a revision, which is 1 or more{or_time}; {history} lists revisions"
         )));
+    }
+    if UNTIL_REV.is_given(matches) && !(1..UNTIL_REV.number(matches)).contains(&REV.number(matches)) {
+        return Err(Failure::arguments("--until-rev needs --rev with an earlier revision"));
     }
     let session = Session::open(matches).await?;
     let is_json = is_json(&session)?;
@@ -121,8 +129,11 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let Plan { changes, kept, .. } = &plan;
         let expired = plan.expired + plan.expired_nodes;
         let changes: Value = changes.iter().map(change_json).collect();
-        let all =
+        let mut all =
             json!({ "revision": revision, "changes": changes, "applied": applied, "kept": kept, "expired": expired });
+        if UNTIL_REV.is_given(matches) {
+            all["changed_since"] = json!(plan.changed_since);
+        }
         out::line(&all.to_string())?;
     } else if applied > 0 {
         out::line(&format!("Reverted {} to revision {revision}.", count(applied as u64, "key")))?;
@@ -158,13 +169,10 @@ async fn old_keys(
     scope: Scope,
     target: Target,
 ) -> Result<(Keys, Point)> {
-    let range = scope.range(key);
     let keys = match (source, target) {
-        (Some(mut source), _) => Keys::archived(&mut source, &range, target, &warn).await?,
+        (Some(mut source), _) => Keys::archived(&mut source, &scope.range(key), target, &warn).await?,
         (None, Target::Revision(revision)) => {
-            let readable = past::readable(client, key, scope, revision).await;
-            let readable = readable.map_err(|error| unreadable(error, key, scope, &REV))?;
-            let keys = Keys::list(client, &range, readable).await?;
+            let keys = keys_at(client, key, scope, revision, &REV).await?;
             return Ok((keys, Point { revision, ..Point::default() }));
         }
         (None, _) => unreachable!("only an archive has other targets"),
@@ -172,6 +180,13 @@ async fn old_keys(
     let point = keys.point();
     past::warn_of_other_cluster(client, &point, &warn).await?;
     Ok((keys, point))
+}
+
+/// The keys in the cluster at the revision that `flag` gives.
+async fn keys_at(client: &Client, key: &[u8], scope: Scope, revision: i64, flag: &Flag) -> Result<Keys> {
+    let readable = past::readable(client, key, scope, revision).await;
+    let readable = readable.map_err(|error| unreadable(error, key, scope, flag))?;
+    Ok(Keys::list(client, &scope.range(key), readable).await?)
 }
 
 async fn plan(
@@ -185,10 +200,22 @@ async fn plan(
     let is_prefix = scope == Scope::Prefix;
     let (mut old, point) = old_keys(client, source, key, scope, target).await?;
     let (revision, had_keys) = (describe(&point), old.peek().await?.is_some());
-    let mut changes = Changes { before: Keys::list(client, &scope.range(key), 0).await?, after: old };
+    let current = Keys::list(client, &scope.range(key), 0).await?;
+    let (before, mut current) = match UNTIL_REV.is_given(matches) {
+        true => (keys_at(client, key, scope, UNTIL_REV.number(matches), &UNTIL_REV).await?, Some(current)),
+        false => (current, None),
+    };
+    let mut changes = Changes { before, after: old };
     let mut plan = Plan { point, ..Plan::default() };
     let mut has_ended = BTreeMap::from([(0, false)]);
     while let Some(mut change) = changes.next().await? {
+        if let Some(current) = &mut current
+            && current.seek(change.key()).await?.map(|kv| kv.mod_revision)
+                != change.before.as_ref().map(|kv| kv.mod_revision)
+        {
+            plan.changed_since += 1;
+            continue;
+        }
         let Some(old) = &mut change.after else {
             if DELETE_NEW.is_on(matches) {
                 plan.changes.push(change)
@@ -246,6 +273,9 @@ fn preview(plan: &Plan, view: k8s::View, is_prefix: bool, is_dry: bool) -> Strin
     if plan.kept > 0 {
         text +=
             &format!("Kept: {} that did not exist then. --delete-new deletes such keys.\n", count(plan.kept, "key"));
+    }
+    if plan.changed_since > 0 {
+        text += &format!("Skipped: {} that changed again after --until-rev.\n", count(plan.changed_since, "key"));
     }
     match plan.expired {
         0 => {}

@@ -32,6 +32,11 @@ impl Output {
         Ok(Output::File { temporary: temporary.map_err(|error| failed(&path, error))?, target })
     }
 
+    /// Whether there is an earlier file with more than this many bytes.
+    pub fn replaces_more_than(&self, bytes: usize) -> bool {
+        matches!(self, Output::File { target, .. } if target.metadata().is_ok_and(|it| it.len() > bytes as u64))
+    }
+
     pub fn write(&mut self, text: &str) -> Result<()> {
         match self {
             Output::Standard => out::data(text.as_bytes()),

@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use bytes::Bytes;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
-use keyfile::{Entry, File};
+use keyfile::{Entry, File, Incomplete};
 
 use crate::print::keys::{argument, name};
 
@@ -62,6 +62,13 @@ impl Input {
         self.file.entries.len()
     }
 
+    /// The prefix in the cluster whose keys the file claims to have, if it states one.
+    pub fn stated_prefix(&self) -> Option<Vec<u8>> {
+        // The flag can narrow the stated prefix, but not widen it.
+        let stated = self.file.prefix.as_ref()?;
+        Some(self.moved(if stated.len() > self.source.len() { stated } else { &self.source }))
+    }
+
     /// An entry with the key that it has in the file.
     pub fn entry(&self, at: usize) -> Entry<'_> {
         self.file.entries.get(at).expect("the position is in the file")
@@ -98,17 +105,18 @@ impl Input {
 
     fn check_pruning(&self, has_source_flag: bool) -> std::result::Result<(), String> {
         let Some(prune) = &self.prune else { return Ok(()) };
-        if let Some(reason) = self.file.incomplete {
+        if let Some(reason) = self.file.incomplete.filter(|it| *it != Incomplete::UnknownRange || !has_source_flag) {
             return Err(reason.to_string());
         }
+        // A variable that is not set looks the same.
+        if prune.is_empty() && self.file.prefix.as_deref() != Some(b"") {
+            return Err(
+                "an empty prefix means all keys of the cluster, and needs a file with `prefix: \"\"`".to_owned()
+            );
+        }
 
-        // The flag can supply a prefix or narrow the stated one, but not widen it.
-        let covered = match &self.file.prefix {
-            None if !has_source_flag => self.file.covered_prefix(),
-            Some(stated) if stated.len() > self.source.len() => stated,
-            _ => &self.source,
-        };
-        let covered = self.moved(covered);
+        let assumed = if has_source_flag { &self.source } else { self.file.covered_prefix() };
+        let covered = self.stated_prefix().unwrap_or_else(|| self.moved(assumed));
         if prune.starts_with(&covered) {
             return Ok(());
         }

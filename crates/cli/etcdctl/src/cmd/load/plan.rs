@@ -10,6 +10,7 @@ use cmdline::progress::Progress;
 use inspect::words::{count, grouped};
 use keyfile::{Entries, Entry};
 use past::{Change, Keys, Scope};
+use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
 use quorate_client::{Client, Code};
 
@@ -55,6 +56,10 @@ pub struct Plan<'a> {
     pub revision: i64,
     pub counts: Counts,
     pub warnings: Vec<String>,
+    /// Without pruning: the prefix that the file states, and the number of further keys that have it, if there are any.
+    pub unlisted: Option<(Vec<u8>, u64)>,
+    /// The entries whose key exists.
+    existing: u64,
     steps: Vec<Step>,
     /// The keys that are deleted.
     pruned: Entries,
@@ -70,6 +75,7 @@ struct Step {
 }
 
 /// With a position in the input, or in [`Plan::pruned`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Action {
     Put(u32),
     Delete(u32),
@@ -89,6 +95,8 @@ impl<'a> Plan<'a> {
             revision: 0,
             counts: Counts::default(),
             warnings: Vec::new(),
+            unlisted: None,
+            existing: 0,
             steps: Vec::new(),
             pruned: Entries::default(),
             nodes: Vec::new(),
@@ -103,6 +111,10 @@ impl<'a> Plan<'a> {
             plan.compare(keys, within, true, show, progress).await?;
         }
         plan.compare_entries(client, rest, show, progress).await?;
+
+        plan.unlisted = plan.count_unlisted(client).await;
+        // If a key is renamed and the load is interrupted, one of the names must exist.
+        plan.steps.sort_unstable_by_key(|step| step.action);
 
         plan.counts.expired = v2_nodes::drop_ended_ttls(&mut plan.nodes, true);
         plan.warnings = v2_nodes::warnings(client, &plan.nodes).await?;
@@ -134,6 +146,15 @@ impl<'a> Plan<'a> {
             Change { before, after }
         };
         self.steps.iter().map(change).chain(self.nodes.iter().cloned())
+    }
+
+    /// It is only a hint, and the user may lack the permission for it.
+    async fn count_unlisted(&self, client: &Client) -> Option<(Vec<u8>, u64)> {
+        let prefix = self.input.stated_prefix().filter(|_| self.input.prune.is_none() && self.revision > 0)?;
+        let (key, range_end) = Scope::Prefix.range(&prefix);
+        let request = RangeRequest { key, range_end, revision: self.revision, count_only: true, ..Default::default() };
+        let keys = u64::try_from(client.range(request).await.ok()?.count).ok()?.checked_sub(self.existing)?;
+        (keys > 0).then_some((prefix, keys))
     }
 
     /// Reads the range from the first to the last of these entries. It is halved while it has many keys that are not
@@ -186,6 +207,7 @@ impl<'a> Plan<'a> {
                     _ => {}
                 }
             }
+            self.existing += u64::from(current.is_some());
             self.put(at, current, show)?;
 
             if at % PROGRESS_KEYS == 0 {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::plan::{Counts, Plan};
 use crate::cmd::confirm::{PREVIEW_MAX, not_shown};
-use crate::print::keys::{base64, change_text, kind};
+use crate::print::keys::{argument, base64, change_text, kind};
 
 /// Output is written in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
@@ -62,6 +62,10 @@ impl Preview {
         ] {
             text.extend((keys > 0).then(|| format!("Skipped: {} {reason}\n", count(keys, noun))));
         }
+        if let Some((prefix, keys)) = &plan.unlisted {
+            let keys = count(*keys, "key");
+            text += &format!("Kept: {keys} that the file lacks. --prune={} deletes such keys.\n", argument(prefix));
+        }
         if !is_atomic {
             text += "These changes do not fit one transaction, so the load is not atomic. It can be repeated.\n";
         }
@@ -73,22 +77,30 @@ fn write_piece(text: &mut String) -> Result<()> {
     if text.len() < PIECE_BYTES { Ok(()) } else { out::write(std::mem::take(text).as_bytes()) }
 }
 
-pub fn outcome(writer: &Writer, undo: Option<&str>) -> Result<()> {
-    let Some(undo) = undo else { return Ok(()) };
+/// How to undo a load.
+pub struct Undoing {
+    pub command: String,
+    /// The time in which it also undoes the changes of others, if there is one.
+    pub others: Option<&'static str>,
+}
+
+pub fn outcome(writer: &Writer, undo: Option<&Undoing>) -> Result<()> {
+    let Some(Undoing { command, others }) = undo else { return Ok(()) };
     if writer.applied() > 0 {
         let keys = count(writer.applied() as u64, "key");
         out::line(&format!("Loaded {keys} in {}.", count(writer.txns() as u64, "transaction")))?;
     }
-    out::line(&format!("To undo it, run `{undo}`. Its preview also lists what others have changed there since."))
+    let others = others.map(|time| format!(" That also undoes what others have changed there {time}."));
+    out::line(&format!("To undo it, run `{command}`.{}", others.unwrap_or_default()))
 }
 
 /// All of the output for a program. It has no values, so that it can go into the log of a job.
-pub fn json(plan: &Plan, writer: &Writer, is_atomic: bool, undo: Option<&str>) -> Result<()> {
+pub fn json(plan: &Plan, writer: &Writer, is_atomic: bool, undo: Option<&Undoing>) -> Result<()> {
     let Counts { created, changed, deleted, unchanged, protected, without_lease, expired } = plan.counts;
     let summary = json!({
         "revision": plan.revision, "created": created, "changed": changed, "deleted": deleted, "unchanged": unchanged,
         "skipped": protected + without_lease + expired, "applied": writer.applied(),
-        "atomic": is_atomic && writer.txns() <= 1, "undo": undo,
+        "atomic": is_atomic && writer.txns() <= 1, "undo": undo.map(|undo| &undo.command),
     });
 
     let mut text = r#"{"changes":["#.to_owned();

@@ -55,3 +55,14 @@ async fn an_edit_that_is_not_written_is_kept() {
         assert_eq!(store.contents("/k").await, left);
     }
 }
+
+#[tokio::test]
+async fn the_recovery_file_of_a_failed_editor_is_kept_and_broken_json_is_reported() {
+    let store = Store::start("edit-recovery").await;
+    store.put("/k", "[1]").await;
+    let ran = edit(&store, "/k", r#"echo unsaved > "$1.save"; exit 1"#).await;
+    let directory = ran.expect(1, &[]).stderr.split_once("has left is in ").expect("a directory").1.trim_end();
+    assert_eq!(std::fs::read_to_string(format!("{directory}/value.save")).unwrap(), "unsaved\n");
+
+    edit(&store, "/k", r#"echo '[1' > "$1""#).await.expect(0, &["was valid JSON", "undoes the edit"]);
+}

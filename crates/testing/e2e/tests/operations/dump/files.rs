@@ -98,3 +98,15 @@ async fn the_commands_of_the_guide_print_what_it_shows() {
     }
     assert!(cluster.client().kv().get("/staging/port").await.unwrap().is_some_and(|kv| kv.value == "9090"));
 }
+
+#[tokio::test]
+async fn a_dump_replaces_no_backup_and_an_empty_one_no_keys() {
+    let store = Store::start("dump-replaces").await;
+    store.put("/a/b", "1").await;
+    store.run("snapshot save backup.db").await.expect(0, &[]);
+    store.run("dump /a/ --archive backup.db -o ./backup.db").await.expect(128, &["would replace"]);
+
+    store.run("dump /a/ --archive backup.db -o keys.yaml").await.expect(0, &["Dumped 1 key"]);
+    store.run("dump /mistyped/ -o keys.yaml").await.expect(1, &["no key to dump"]);
+    assert!(std::fs::read_to_string(store.path("keys.yaml")).unwrap().contains("/a/b"));
+}

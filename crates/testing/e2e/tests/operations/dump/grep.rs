@@ -33,6 +33,7 @@ async fn the_data_of_a_secret_is_searched_only_on_request() {
     let store = Store::start("grep-secrets").await;
     store.put("/secret", SECRET).await;
     store.run("grep password").await.expect(0, &["password: (masked)"]);
+    store.run("grep -E password").await.expect(2, &["unknown shorthand flag"]);
     store.run("grep hunter|aHVudGVy").await.expect(1, &[]);
     store.run("grep aHVudGVy --show-secrets").await.expect(0, &["password: aHVudGVy"]);
 }

@@ -26,7 +26,7 @@ async fn only_what_differs_is_written_after_the_preview_and_can_be_undone() {
 
     let report = store.load("--prune /a/ --yes -w json", file).json();
     assert_eq!((&report["applied"], &report["atomic"]), (&3.into(), &true.into()));
-    assert_eq!(report["changes"][1], serde_json::json!({ "key": "L2EvZ29uZQ==", "change": "deleted" }));
+    assert_eq!(report["changes"][2], serde_json::json!({ "key": "L2EvZ29uZQ==", "change": "deleted" }));
     assert_eq!(store.contents("/a/").await, "changed=1.10 new=no same=1");
     assert_eq!(store.get("/a/same").await.unwrap().version, 1);
     store.load("--prune /a/", file).expect(0, &["Nothing to change"]);
@@ -37,16 +37,20 @@ async fn only_what_differs_is_written_after_the_preview_and_can_be_undone() {
 }
 
 #[tokio::test]
-async fn the_undo_of_distant_keys_leaves_those_between_them() {
+async fn the_undo_leaves_what_others_have_written() {
     let store = Store::start("load-distant").await;
     store.load("--yes", &numbered("/m/", 1100, "x")).expect(0, &["Loaded 1,100 keys in 9 transactions"]);
     let loaded = store.load("--yes", "keys:\n  /a/1: x\n  /m/0500: x\n  /z/1: x\n  /z/2: x\n");
     loaded.expect(0, &["To create: 3. To change: 0. To delete: 0. Unchanged: 1."]);
-    store.put("/m/other", "x").await;
+    store.put("/m/0001", "theirs").await;
+    store.put("/z/2", "theirs").await;
+    store.put_leased("/z/lock", "theirs").await;
 
     store.undo(&loaded.stdout).await;
-    assert_eq!(store.contents("/a/").await + &store.contents("/z/").await, "");
-    assert!(store.get("/m/other").await.is_some());
+    assert_eq!(store.contents("/a/").await + &store.contents("/z/").await, "2=theirs lock=theirs");
+    assert_eq!(store.get("/m/0001").await.unwrap().value, "theirs");
+    store.load("", &numbered("/m/", 1, "x")).expect(0, &["Kept: 1,099 keys that the file lacks. --prune=/m/"]);
+    store.run("revert /m/ --prefix --rev 5 --until-rev 5").await.expect(128, &["an earlier revision"]);
 }
 
 #[tokio::test]
@@ -91,13 +95,17 @@ pub async fn permissions(store: &Store) {
         store.run(&format!("{ROOT} role grant-permission own {grant} --prefix")).await.expect(0, &[]);
     }
     let friend = "--user=friend:f --yes";
-    store.load(friend, "keys:\n  /also/a: 1\n  /own/a: 1\n").expect(0, &["Loaded 2 keys"]);
+    let loaded = store.load(friend, "keys:\n  /also/a: 1\n  /own/a: 1\n");
+    loaded.expect(0, &["Loaded 2 keys", " /also/a && etcdctl revert"]);
     store.load(&format!("{friend} --prune /own/"), &numbered("/own/", 2, "x")).expect(0, &["To delete: 1."]);
 
     let many = numbered("/own/", 200, "z").replace("prefix: /own/\n", "");
     for other in ["/secret/a", "/seen/a"] {
         store.load(friend, &many.replace("complete: true", &format!("  {other}: 1"))).expect(1, &["permission denied"]);
     }
+    store.run(&format!("{ROOT} role grant-permission own readwrite /zone/ --prefix")).await.expect(0, &[]);
+    let within = many.replace("complete: true", "  /seen/a: 1\n  /zone/a: a longer value");
+    store.load(friend, &within).expect(1, &["permission denied for a key from", "to /zone/a; nothing was changed"]);
     assert_eq!(store.run("--user=friend:f dump /own/").await.stdout, numbered("/own/", 2, "x"));
     store.run("--user=friend:f dump /").await.expect(1, &["permission denied"]);
     store.run("--user=friend:f grep x /").await.expect(2, &["permission denied"]);

@@ -18,7 +18,8 @@ async fn pruning_needs_a_whole_file_that_covers_the_prefix() {
         ("--prune /a/", "prefix: /a/\nkeys: {}\ncomplete: true\n", "has no keys"),
         ("--prune /a/", "keys:\n  /a/b/1: x\n", "add `complete: true`"),
         ("--prune /a", whole, "covers only the prefix \"/a/\""),
-        ("--prune=", whole, "covers only"),
+        ("--prune=", whole, "an empty prefix means all keys"),
+        ("--prune= --dest-prefix=", whole, "an empty prefix means all keys"),
         ("--prune / --source-prefix /", whole, "covers only"),
         ("--prune /a/ --source-prefix /a/b/", whole, "covers only the prefix \"/a/b/\""),
         ("--prune /a/ --dest-prefix /n/", whole, "covers only the prefix \"/n/\""),
@@ -28,6 +29,7 @@ async fn pruning_needs_a_whole_file_that_covers_the_prefix() {
         store.load(&format!("--yes {flags}"), file).expect(1, &[message]);
     }
     store.load("--yes --prune --dry-run", whole).expect(128, &["--prune needs a prefix"]);
+    store.load("--yes --dest-prefix --dry-run=true", whole).expect(128, &["--dest-prefix needs a prefix"]);
     store.load("--yes --dest-prefix /n/", typed).expect(128, &["--source-prefix"]);
     assert_eq!(store.revision().await, revision);
 
@@ -79,7 +81,7 @@ pub async fn output_of_get(store: &Store, get: &dyn Fn(&str) -> String) {
         }
     }
     store.load("--yes --prune /b/", &get("get /b/ --prefix -w json")).expect(1, &["has no keys"]);
-    store.load("--yes --prune /a/", &get("get /a/text -w json")).expect(1, &["covers only"]);
+    store.load("--yes --prune /a/", &get("get /a/ /a/m -w json")).expect(1, &["which keys were requested"]);
     assert_eq!(store.revision().await, last);
 
     for (flags, copy) in [("", "/b/"), ("--hex", "/c/"), ("--order DESCEND", "/d/")] {
