@@ -168,7 +168,12 @@ async fn changing_leaders(program: PathBuf) {
         cluster.make_leader((cluster.leader().await + 1) % 3).await;
     }
     let operator = Operator::at(&cluster.members[0], &files, Style::Password);
-    operator.follow(&operator.finding("leader-changes", "changes often").await, "endpoint status").await;
+    let finding = operator.finding("leader-changes", "changes often").await;
+    if cluster.members[0].program == our_program() {
+        operator.follow(&finding, "events").await.expect(0, &["a client called move-leader"]);
+    } else {
+        operator.follow(&finding, "endpoint status").await;
+    }
 }
 
 #[tokio::test]

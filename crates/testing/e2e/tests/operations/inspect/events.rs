@@ -1,13 +1,14 @@
 //! `etcdctl events`: the members' records, and the causes of changes of leader.
 
-use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, put};
+use super::operator::{Operator, Style, secured};
+use super::support::{PATIENT, ROOT, enable_auth, etcdctl, put};
 use proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use proto::quoratepb::ReportBackupRequest;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
 use std::time::Duration;
-use testkit::{Cluster, Member, until};
+use testkit::{Cluster, Member, our_program, until};
 
 const RECORD: &str = "member/events";
 
@@ -74,7 +75,7 @@ async fn the_cause_of_a_change_is_known_while_the_old_leader_is_gone_and_after_r
 
 #[tokio::test]
 async fn doctor_reports_a_cause_that_repeats() {
-    let mut cluster = Cluster::start("events-repeats", 3, &[]).await;
+    let (mut cluster, files) = secured("events-repeats", vec![our_program(); 3], &[]).await;
     for _ in 0..3 {
         let leader = cluster.leader().await;
         cluster.members[leader].crash();
@@ -83,9 +84,9 @@ async fn doctor_reports_a_cause_that_repeats() {
     }
     cluster.leader().await;
 
-    let expected = "repeated-cause: the leader has changed 3 times in a day because of a crash";
-    let report = diagnosed(&cluster.members[0], "", &[expected]).await;
-    assert!(report["findings"][0]["command"].as_str().unwrap().starts_with("etcdctl events --since 24h"));
+    let operator = Operator::at(&cluster.members[0], &files, Style::Password);
+    let finding = operator.finding("repeated-cause", "3 times in a day because of a crash").await;
+    operator.follow(&finding, "events").await.expect(0, &["was killed or crashed"]);
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> (Cluster, Certificates) {
 async fn restart(cluster: &mut Cluster, number: usize, flags: &[&str]) {
     let member = &mut cluster.members[number];
     let usual = member.arguments.len();
-    member.crash();
+    member.terminate().await;
     member.flags(flags);
     member.start();
     member.arguments.truncate(usual);
