@@ -28,9 +28,9 @@ const chart = (page, title = "Requests per second") => region(page, title);
 
 test("a new page has the samples that the members have recorded before", async (t) => {
   const page = await open(t, "keys");
-  // Each survey of the page is a moment to look again.
+  // Each survey of the page is a moment to look again. The first sample may be short, because it begins at the start.
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    if ((await cluster.call("inspect/survey", { sample_seconds: 300 })).samples) break;
+    if ((await cluster.call("inspect/survey", { sample_seconds: 300 })).samples?.length >= 2) break;
     await page.waitForResponse("**/inspect/survey");
   }
   await page.goto(`${cluster.origin("m1")}/console/`);

@@ -26,8 +26,12 @@ pub(super) async fn observe(handle: Handle, request: PeerRequest) -> Observation
     let awaited = handle.peers().awaited().into_iter().map(|id| id.0).collect();
     let waiting = handle.wait().map(|wait| wait.to_string()).unwrap_or_default();
     let kept = Some(handle.settings().kept.lock().clone());
-    let read =
-        net::blocking(move || Observation { record: record::of_member(&handle, &request), ..read(&handle) }).await;
+    let read = net::blocking(move || {
+        let state = read(&handle);
+        // The record comes second, so that it has the events that have led to the state.
+        Observation { record: record::of_member(&handle, &request), ..state }
+    });
+    let read = read.await;
     Observation { tls_errors, rejections, comparisons, other_histories, is_unconfirmed, awaited, waiting, kept, ..read }
 }
 

@@ -95,8 +95,8 @@ async fn any_user_gets_the_events_without_a_quorum_and_they_have_no_secret() {
     cluster.make_leader(0).await;
     put(&cluster.client(), "secret-key", "secret-value").await;
     enable_auth(&cluster.members[1]).await;
-    cluster.members[0].crash();
     cluster.members[2].crash();
+    cluster.members[0].crash();
 
     let survivor = &cluster.members[1];
     let lost = listed(survivor, "--user=friend:f --command-timeout=10s", "contact with the leader m1 is lost").await;
