@@ -34,8 +34,8 @@ const PROGRESS_KEYS: u64 = 1000;
 pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Searches the keys with a prefix, or all keys, and each line of their values. The pattern is a regular expression with
-the syntax of Rust's regex. Prints KEY:NUMBER:LINE for each line that matches, and the key alone if only the key matches. With -w json,
-each key is an object on a line of its own.
+the syntax of Rust's regex. Prints KEY:NUMBER:LINE for each line that matches, and the key alone if only the key
+matches. With -w json, each key is an object on a line of its own.
 
 Kubernetes objects are searched as the YAML of `get --decode`, so the data of Secrets is found only with --show-secrets.
 The exit code is 0 if something matches, 1 if nothing does, and 2 if the search fails.
