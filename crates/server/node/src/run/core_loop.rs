@@ -111,7 +111,7 @@ impl Driver {
 
         let leadership_changed = leadership_differs(&status, &self.published);
         let before = std::mem::replace(&mut self.published, Arc::new(status));
-        // Whoever sees the new leader must also find its event.
+        // The events are recorded before the status is published, so that no survey has a leader without its event.
         if leadership_changed || before.transfer != self.published.transfer {
             let recorder = &self.downstream.events;
             events::leadership::changes(&before, &self.published, self.tick)
