@@ -122,6 +122,13 @@ pub fn changed_lines(change: &Change, view: View) -> String {
             text.extend(lines.iter().map(|line| format!("  {sign} {line}\n")));
         }
     }
+
+    // Otherwise only an empty line would show it.
+    text += match (before.has_final_break, after.has_final_break) {
+        (Some(false), Some(true)) => "  (a line break is added at the end)\n",
+        (Some(true), Some(false)) => "  (the line break at the end is removed)\n",
+        _ => "",
+    };
     text
 }
 
@@ -130,6 +137,8 @@ pub fn changed_lines(change: &Change, view: View) -> String {
 struct Side {
     lines: Vec<String>,
     is_binary: bool,
+    /// Whether the value ends with a line break, if it is text.
+    has_final_break: Option<bool>,
 }
 
 impl Side {
@@ -142,7 +151,7 @@ impl Side {
             None => vec![binary(&kv.value)],
         };
         lines.extend((kv.lease != 0).then(|| format!("(lease {:016x})", kv.lease)));
-        Side { lines, is_binary: text.is_none() }
+        Side { lines, is_binary: text.is_none(), has_final_break: text.map(|text| text.ends_with('\n')) }
     }
 }
 
@@ -183,5 +192,16 @@ mod tests {
             "changed k\\n\n  - (binary, 1 byte) \\xff\n  + (binary, 1 byte) \\xfe\n"
         );
         assert_eq!(text(kv(b"a"), None), "deleted k\\n\n  - a\n");
+    }
+
+    #[test]
+    fn a_changed_final_line_break_is_named() {
+        let kv = |value: &'static str| Some(KeyValue { value: value.into(), ..KeyValue::default() });
+        let lines = |before, after| changed_lines(&Change { before, after }, View::default());
+
+        assert_eq!(lines(kv("a"), kv("a\n")), "  + \n  (a line break is added at the end)\n");
+        assert_eq!(lines(kv("a\n"), kv("a")), "  - \n  (the line break at the end is removed)\n");
+        assert_eq!(lines(kv("a\n"), kv("b\n")), "  - a\n  + b\n");
+        assert_eq!(lines(None, kv("a\n")), "  + a\n  + \n");
     }
 }
