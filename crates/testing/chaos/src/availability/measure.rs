@@ -21,7 +21,9 @@ use testkit::SlowDisk;
 /// The name of the file with the [`Measurement`].
 pub const RESULT_FILE: &str = "measurement.json";
 
-const WARM_UP: Duration = Duration::from_secs(1);
+/// It ends halfway between two probes. A fault that begins during a put can leave one follower without a committed
+/// entry. Reads must then wait there, and the two programs would not have met the same fault.
+const WARM_UP: Duration = Duration::from_millis(1050);
 /// Three times the TTL of the leases.
 const FAULT_DURATION: Duration = Duration::from_secs(15);
 /// The load continues after the fault, because a member that resumes may revoke leases.
