@@ -113,6 +113,9 @@ pub enum Input {
     Campaign,
     /// The member is idle: send the deferred commit index to the followers.
     SendCommits,
+    /// Whether a watch stream of this member expects its events at once. If none does, the leader may defer its commit
+    /// index.
+    Watched(bool),
 }
 
 /// A request to promote a learner.
@@ -190,7 +193,10 @@ impl Core {
         for entry in restored.entries.iter().take_while(|entry| entry.index <= applied) {
             compaction.push(entry.data.len() as u64);
         }
-        let raft = Raft::new(raft::Config { retain_ticks: config.retain_ticks(0), ..config.raft }, restored);
+
+        let mut raft = Raft::new(raft::Config { retain_ticks: config.retain_ticks(0), ..config.raft }, restored);
+        // Nobody watches yet.
+        raft.allow_late_commits(true);
         let conf_state = raft.conf_state();
         Core {
             reads: reads::Reads::new(IdGenerator::new(config.raft.id, config.incarnation), config.read_retry_ticks),
@@ -296,6 +302,7 @@ impl Core {
             Input::Campaign if self.raft.leader_id() == MemberId::NONE => self.raft.campaign(),
             Input::Campaign => {}
             Input::SendCommits => self.raft.flush_commits(),
+            Input::Watched(is_watched) => self.raft.allow_late_commits(!is_watched),
         }
     }
 

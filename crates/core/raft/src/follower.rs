@@ -3,7 +3,7 @@
 //! Acknowledgements are created here, but sent only when the acknowledged entries are durable.
 
 use crate::role::State;
-use crate::{MemberId, Message, MessageKind, Raft, Refused, Snapshot};
+use crate::{Index, MemberId, Message, MessageKind, Raft, Refused, Snapshot};
 
 impl Raft {
     /// Handles an `App`, `Heartbeat` or `Snap` of this term. Its sender is the leader.
@@ -40,8 +40,15 @@ impl Raft {
         Ok(())
     }
 
+    /// Sets whether a leader may defer this member's commit index, see [`crate::Config::lazy_commits`]. The next
+    /// acknowledgement tells it. By default it may not, as for a member of etcd.
+    pub fn allow_late_commits(&mut self, is_allowed: bool) {
+        self.allows_late_commits = is_allowed;
+    }
+
     fn handle_append(&mut self, message: Message) {
         let mut response = Message::new(MessageKind::AppResp, message.from);
+        response.commit = Index(self.allows_late_commits.into());
 
         if message.index < self.commit {
             response.index = self.commit;

@@ -104,8 +104,8 @@ pub struct Config {
     /// A leader without an active quorum steps down, and vote requests are ignored while a leader is active.
     pub check_quorum: bool,
     /// Defers messages that only advance the commit index, until the next entries, a heartbeat or
-    /// [`Raft::flush_commits`]. They are not deferred for a member that forwarded the proposal, or while the leader's
-    /// own disk lags.
+    /// [`Raft::flush_commits`]. That applies only to a member that [allows it](Raft::allow_late_commits), and whose
+    /// proposals and reads do not wait for the index. Nothing is deferred while the leader's own disk lags.
     pub lazy_commits: bool,
     /// Ticks for which a leader retains compacted entries for a peer that makes no progress. Zero retains none, so the
     /// driver never gets a [`Fetch`].
@@ -195,6 +195,8 @@ pub struct Raft {
     election_limit: u32,
     /// See [`Raft::set_campaign_delay`].
     campaign_delay: u32,
+    /// See [`Raft::allow_late_commits`].
+    allows_late_commits: bool,
     fast_election: Option<FastElection>,
     /// The ticks that remain of the election timeout since the leader was reported down.
     reported_down_ticks: u32,
@@ -243,6 +245,7 @@ impl Raft {
             election_elapsed: 0,
             election_limit: 0,
             campaign_delay: 0,
+            allows_late_commits: false,
             fast_election: None,
             reported_down_ticks: 0,
             contexts: Contexts::default(),

@@ -279,7 +279,8 @@ pub struct Message {
     pub index: Index,
     /// `App`: contiguous from `index + 1`. `Prop`, `ReadIndex`, `ReadIndexResp`: see the kind.
     pub entries: Vec<Entry>,
-    /// The leader's commit index (`App`), limited to the receiver's matched index (`Heartbeat`).
+    /// The leader's commit index (`App`), limited to the receiver's matched index (`Heartbeat`). `AppResp`: 1 if the
+    /// sender allows a late commit index. etcd leaves that empty and ignores it.
     pub commit: Index,
     /// Unused between members.
     pub vote: MemberId,

@@ -95,8 +95,10 @@ pub(crate) struct Progress {
     paused: bool,
     /// The commit index last sent to the member, capped at the index that it can commit.
     sent_commit: Index,
-    /// The last entry that this member proposed. Its clients are waiting for the commit.
-    pub(crate) last_proposed: Index,
+    /// The last entry that a proposal or a read of this member waits for.
+    awaited: Index,
+    /// Its last acknowledgement allowed a late commit index, see [`crate::Raft::allow_late_commits`].
+    pub(crate) allows_late_commits: bool,
     in_flight: InFlight,
     /// Retained entries that were read from the Log for this member.
     pub(crate) fetched: VecDeque<Entry>,
@@ -120,7 +122,8 @@ impl Progress {
             learner,
             paused: false,
             sent_commit: Index(0),
-            last_proposed: Index(0),
+            awaited: Index(0),
+            allows_late_commits: false,
             in_flight: InFlight { sent: VecDeque::new(), bytes: 0, messages_max, bytes_max },
             fetched: VecDeque::new(),
             is_fetching: false,
@@ -247,9 +250,14 @@ impl Progress {
         self.sent_commit = commit;
     }
 
-    /// Whether the member waits for a commit index that has not been sent to it.
+    /// Records that a request of this member waits until it learns that `index` is committed.
+    pub(crate) fn await_commit(&mut self, index: Index) {
+        self.awaited = self.awaited.max(index);
+    }
+
+    /// Whether the member may be waiting for a commit index that has not been sent to it.
     pub(crate) fn waits_for_commit(&self) -> bool {
-        self.last_proposed > self.sent_commit
+        !self.allows_late_commits || self.awaited > self.sent_commit
     }
 
     /// Whether sending `commit` would advance the member's commit index.

@@ -238,6 +238,7 @@ impl Raft {
             return;
         }
         peer.responded();
+        peer.allows_late_commits = message.commit != Index(0);
 
         if message.reject {
             // `log_term` is the follower's term at the hint. Local entries with a higher term cannot match.
@@ -374,6 +375,10 @@ impl Raft {
         }
         let commit = self.commit;
         if let State::Leader(leader) = &mut self.state {
+            // The heartbeat does not carry this index to a member that has yet to acknowledge it.
+            if let Some(peer) = leader.progress.get_mut(&request.from) {
+                peer.await_commit(commit);
+            }
             leader.reads.add(request, commit);
             leader.heartbeat = true;
         }

@@ -174,7 +174,7 @@ impl Raft {
                 if let State::Leader(leader) = &mut self.state
                     && let Some(peer) = leader.progress.get_mut(&from)
                 {
-                    peer.last_proposed = last;
+                    peer.await_commit(last);
                 }
                 Ok(())
             }

@@ -7,6 +7,7 @@ mod dropped;
 mod election;
 mod fast_election;
 mod invalid_messages;
+mod lazy_commits;
 mod read;
 mod replication;
 mod retained;

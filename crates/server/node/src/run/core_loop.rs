@@ -3,6 +3,7 @@
 
 use super::deferred_commits::DeferredCommits;
 use super::fail::Fatal;
+use super::hub_queue::HubQueue;
 use super::inbox::{Batch, Consumer, Inbox, Wakeup};
 use super::keeper_loop::KeeperInput;
 use super::log_executor::{LogExecutor, LogJob};
@@ -29,6 +30,8 @@ pub struct Downstream {
     pub log: Arc<LogExecutor>,
     pub log_reader: Sender<Fetch>,
     pub store: Arc<StoreExecutor>,
+    /// Tells whether clients watch at this member.
+    pub hub: HubQueue,
     pub keeper: Sender<KeeperInput>,
     pub peers: Peers,
     pub fatal: Fatal,
@@ -161,6 +164,7 @@ impl Consumer for Driver {
 
         let Driver { core, batch, outputs, .. } = self;
         core.step(Input::Time(self.epoch.elapsed()));
+        core.step(Input::Watched(self.downstream.hub.has_immediate_streams()));
         batch.reports.drain(..).for_each(|input| core.step(input));
         batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
 

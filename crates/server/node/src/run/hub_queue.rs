@@ -24,6 +24,7 @@ use member::store_driver::{Publisher, publish};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 use store::auth::Caller;
@@ -87,6 +88,8 @@ struct Backlog {
     counts: Mutex<Counts>,
     /// Ends a pause of the hub thread.
     resume: Condvar,
+    /// The open streams that are not batched. Each round of Core reads this, so it needs no lock.
+    immediate: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -139,6 +142,7 @@ impl HubQueue {
         let mut counts = self.backlog.lock();
         counts.streams += 1;
         counts.batched += usize::from(delivery == Delivery::Batched);
+        self.backlog.immediate.store(counts.streams - counts.batched, Ordering::Relaxed);
         self.backlog.resume_if_needed(&mut counts);
     }
 
@@ -147,6 +151,12 @@ impl HubQueue {
         let mut counts = self.backlog.lock();
         counts.streams -= 1;
         counts.batched -= usize::from(delivery == Delivery::Batched);
+        self.backlog.immediate.store(counts.streams - counts.batched, Ordering::Relaxed);
+    }
+
+    /// Whether a stream expects its events at once.
+    pub fn has_immediate_streams(&self) -> bool {
+        self.backlog.immediate.load(Ordering::Relaxed) > 0
     }
 
     /// Queues an input for Hub.

@@ -344,6 +344,7 @@ impl Wiring {
             fatal: self.fatal.clone(),
             log: queues.log.clone(),
             store: queues.store.clone(),
+            hub: queues.hub.clone(),
             keeper: queues.keeper.clone(),
             peers,
             waiters: self.waiters.clone(),

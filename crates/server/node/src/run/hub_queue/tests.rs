@@ -331,3 +331,16 @@ fn hub_pauses_only_for_batched_streams_and_long_before_an_overflow() {
     });
     assert_eq!(puts, Some(limits::WATCH_QUEUED_VIEWS_MAX / 4));
 }
+
+#[test]
+fn only_open_streams_that_are_not_batched_expect_their_events_at_once() {
+    let fixture = Fixture::new();
+    let _batched = WatchStream::open(fixture.queue.clone(), &fixture.ids, &fair::Flow::default(), Delivery::Batched);
+    assert!(!fixture.queue.has_immediate_streams());
+
+    let client = fixture.stream();
+    assert!(fixture.queue.has_immediate_streams());
+
+    drop(client);
+    assert!(!fixture.queue.has_immediate_streams());
+}

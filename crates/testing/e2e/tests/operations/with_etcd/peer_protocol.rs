@@ -1,9 +1,10 @@
 //! Tests the peer transport against a real etcd.
 //!
 //! etcd 3.5 runs as one member of a two-member cluster. This test is the other: a minimal mock of a raft member on top
-//! of `peer`.
+//! of `peer`. One test puts Quorate in etcd's place, to see a field that etcd does not use.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use bytes::Bytes;
 use peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
 };
-use proto::etcdserverpb::Member;
+use proto::etcdserverpb::{Member, WatchCreateRequest};
 use raft::{CAMPAIGN_TRANSFER, Entry, Index, MemberId, Message, MessageKind, Term};
 use sha1::{Digest, Sha1};
 use testkit::{Cluster, STABLE, http1, in_time};
@@ -104,10 +105,10 @@ impl Local for MockLocal {
     }
 }
 
-/// A cluster whose only member is etcd. It has not been started.
-fn plan() -> Cluster {
+/// A cluster whose only member runs `program`. It has not been started.
+fn plan(program: PathBuf) -> Cluster {
     let flags = [&STABLE[..], &["--initial-cluster-token", TOKEN, "--snapshot-count", "10"]].concat();
-    Cluster::plan_of("peer-protocol", vec![testkit::etcd_3_5("etcd")], &flags)
+    Cluster::plan_of("peer-protocol", vec![program], &flags)
 }
 
 /// Posts to etcd's JSON gateway.
@@ -206,15 +207,15 @@ fn ours(
     Ours { id, real, peers, events: receiver, log: Vec::new(), stored: None }
 }
 
-/// Starts a new cluster of etcd and the mock.
-async fn begin() -> (Cluster, Ours) {
+/// Starts a new cluster of `program` and the mock.
+async fn begin(program: PathBuf) -> (Cluster, Ours) {
     // etcd derives these ids from its default peer URL. The rest depends on computing the same ones.
     assert_eq!(member_id("http://localhost:2380"), MemberId(0x8e9e_05c5_2164_694d));
     assert_eq!(cluster_id(vec![MemberId(0x8e9e_05c5_2164_694d)]), 0xcdf8_1819_4e3a_8c32);
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
-    let mut etcd = plan();
+    let mut etcd = plan(program);
     let real_url = etcd.members[0].peer_url();
     let (id, real) = (member_id(&our_url), member_id(&real_url));
     let members = [(id, &our_url), (real, &real_url)];
@@ -231,31 +232,18 @@ async fn begin() -> (Cluster, Ours) {
 
 /// Follows until etcd leads and has committed something in its term. Returns the term.
 async fn elect(ours: &mut Ours) -> Term {
-    ours.follow_until("etcd to lead", |message| message.kind == MessageKind::App && message.commit > Index(2))
-        .await
-        .term
+    let is_commit = |message: &Message| {
+        matches!(message.kind, MessageKind::App | MessageKind::Heartbeat) && message.commit > Index(2)
+    };
+    ours.follow_until("etcd to lead", is_commit).await.term
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn etcd_leads_us_and_a_key_arrives() {
-    let (etcd, mut ours) = begin().await;
-    elect(&mut ours).await;
-    assert!(ours.peers.active_since(ours.real).is_some());
-    // etcd responds only after the mock has acknowledged the entry.
-    tokio::select! {
-        _ = post(&etcd, "/v3/kv/put", PUT) => {}
-        _ = ours.follow_until("the response to a put", |_| false) => {}
-    }
-    assert!(ours.holds(b"key-of-etcd").is_some(), "the entry came over the msgapp stream");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn etcd_follows_us_and_accepts_our_appends() {
-    let (_etcd, mut ours) = begin().await;
+/// Makes the mock the leader. Returns its term and the last entry of both logs.
+async fn take_over(ours: &mut Ours) -> (Term, Entry) {
     // Campaign as in a leadership transfer, so that etcd steps down. While it still appends entries, our log may be
     // shorter. It then rejects the vote and is elected again, and we retry.
-    let (term, last) = testkit::until("etcd grants its vote", async || {
-        let term = elect(&mut ours).await.next();
+    testkit::until("etcd grants its vote", async || {
+        let term = elect(ours).await.next();
         let last = ours.log.last().unwrap().clone();
         let mut vote = Message::new(MessageKind::Vote, MemberId::NONE);
         (vote.index, vote.log_term, vote.context) = (last.index, last.term, Bytes::from_static(CAMPAIGN_TRANSFER));
@@ -268,7 +256,26 @@ async fn etcd_follows_us_and_accepts_our_appends() {
         let outcome = ours.follow_until("a vote", is_outcome).await;
         (outcome.kind == MessageKind::VoteResp && !outcome.reject).then_some((term, last))
     })
-    .await;
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn etcd_leads_us_and_a_key_arrives() {
+    let (etcd, mut ours) = begin(testkit::etcd_3_5("etcd")).await;
+    elect(&mut ours).await;
+    assert!(ours.peers.active_since(ours.real).is_some());
+    // etcd responds only after the mock has acknowledged the entry.
+    tokio::select! {
+        _ = post(&etcd, "/v3/kv/put", PUT) => {}
+        _ = ours.follow_until("the response to a put", |_| false) => {}
+    }
+    assert!(ours.holds(b"key-of-etcd").is_some(), "the entry came over the msgapp stream");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn etcd_follows_us_and_accepts_our_appends() {
+    let (_etcd, mut ours) = begin(testkit::etcd_3_5("etcd")).await;
+    let (term, last) = take_over(&mut ours).await;
     // The first append is a full message. Later ones use the short frame, and one of them is large.
     let mut next = last.index + 1;
     let mut previous = last.term;
@@ -302,10 +309,37 @@ async fn etcd_follows_us_and_accepts_our_appends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_of_quorate_allows_late_commits_only_while_no_watch_stream_is_open() {
+    let (cluster, mut ours) = begin(testkit::our_program()).await;
+    let client = cluster.client();
+    let create = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };
+    let watch = tokio::select! {
+        watch = testkit::until("a watch", async || client.watch_stream(create.clone()).await.ok()) => watch,
+        _ = ours.follow_until("a watch", |_| false) => unreachable!("no message is selected"),
+    };
+
+    let (term, last) = take_over(&mut ours).await;
+    let mut allows_late_commits = async || {
+        let mut append = Message::new(MessageKind::App, MemberId::NONE);
+        append.index = last.index;
+        append.log_term = last.term;
+        ours.send(append, term);
+
+        let answer = ours.follow_until("an acknowledgement", |message| message.kind == MessageKind::AppResp).await;
+        assert!(!answer.reject);
+        answer.commit == Index(1)
+    };
+    assert!(!allows_late_commits().await);
+
+    drop(watch);
+    testkit::until("the follower allows late commits", async || allows_late_commits().await.then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_sends_us_a_snapshot() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let our_url = format!("http://{}", listener.local_addr().unwrap());
-    let mut etcd = plan();
+    let mut etcd = plan(testkit::etcd_3_5("etcd"));
     let real_url = etcd.members[0].peer_url();
     // etcd writes and takes snapshots alone, then adds the mock. A restart drops the entries before its snapshot.
     etcd.start_all();
