@@ -24,4 +24,4 @@ pub use system::{
     lock_memory, lower_thread_priority, may_exceed_lock_limit, memory_limit, open_files, path_of, prefetch,
     read_cached, read_to_vec, send_as_sealed_file, set_thread_user, terminate_with_parent, usage,
 };
-pub use usage::{Usage, open_files_limit};
+pub use usage::{Usage, open_files_limit, processor_time};

@@ -1,10 +1,17 @@
 //! The process's use of resources.
 
 use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use std::time::Duration;
 
 /// The current limit on open files. 2^20 stands for no limit.
 pub fn open_files_limit() -> usize {
     getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(1 << 20)
+}
+
+/// The processor time of all threads. That of other running threads can be a tick of the scheduler behind.
+pub fn processor_time() -> Duration {
+    clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
 }
 
 /// The numbers that Prometheus' Go client reports about a process. `None` means that the system does not tell.

@@ -25,8 +25,8 @@ use telemetry::logging::throttle::Throttle;
 /// The highest cost that is checked, unless `--bcrypt-cost` is higher. It takes seconds. Cost 31 would occupy a thread
 /// for more than a day.
 const CHECKED_COST_MAX: u32 = 16;
-/// About four times the duration of a round of bcrypt. On a busy machine, a thread thus computes at normal priority for
-/// a fifth of the time.
+/// Four to six times the duration of a round of bcrypt. On a busy member, a thread thus computes at normal priority for
+/// about a fifth of the time.
 const ROUND_TIMEOUT: Duration = Duration::from_micros(250);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
