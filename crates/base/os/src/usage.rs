@@ -9,7 +9,7 @@ pub fn open_files_limit() -> usize {
     getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(1 << 20)
 }
 
-/// The processor time of all threads. That of other running threads can be a tick of the scheduler behind.
+/// The processor time of this process. For other running threads, it can lag by one tick of the scheduler.
 pub fn processor_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
 }

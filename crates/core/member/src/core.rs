@@ -195,7 +195,7 @@ impl Core {
         }
 
         let mut raft = Raft::new(raft::Config { retain_ticks: config.retain_ticks(0), ..config.raft }, restored);
-        // Nobody watches yet.
+        // No watch stream is open yet.
         raft.allow_late_commits(true);
         let conf_state = raft.conf_state();
         Core {

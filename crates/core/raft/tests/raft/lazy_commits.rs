@@ -1,4 +1,4 @@
-//! A leader defers its commit index only for a member where nobody waits for it.
+//! A leader delays sending its commit index only to a follower that allows it and has no pending proposal or read.
 
 use crate::cluster::*;
 use raft::*;
