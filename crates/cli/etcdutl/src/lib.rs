@@ -8,6 +8,7 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod accept_loss;
 mod archive;
 mod args;
 mod cluster;
@@ -60,6 +61,7 @@ static ETCDUTL: Program = Program {
             completion::COMMAND,
             migrate::COMMAND,
             compare::COMMAND,
+            accept_loss::COMMAND,
             dropped::COMMAND,
             du::COMMAND,
             import::COMMAND,
@@ -112,6 +114,7 @@ fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
         ["snapshot", "restore"] => snapshot::restore(matches),
         ["hashkv"] => hash_kv::run(&ETCDUTL, path, matches),
         ["compare"] => compare::run(&ETCDUTL, path, matches),
+        ["accept-loss"] => accept_loss::run(&ETCDUTL, path, matches),
         ["dropped"] => dropped::run(&ETCDUTL, path, matches),
         ["du"] => du::run(&ETCDUTL, path, matches),
         ["import"] => import::run(&ETCDUTL, path, matches),

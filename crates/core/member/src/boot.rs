@@ -186,7 +186,7 @@ pub fn try_open(
     tail.before_resume(disk)?;
     let (mut log, mut recovered) = Log::resume(disk, dirs::LOG, unopened, log_segment_bytes)?;
     progress::raise_commit(disk, &mut recovered)?;
-    let doubt = tail.after_resume(disk, &log)?;
+    let doubt = tail.after_resume(disk, &mut log)?;
 
     let is_cut = is_only_voter && tail.is_cut(&log)?;
     let mut possible_loss = is_cut.then(|| format!("{} was cut after index {}", dirs::LOG, recovered.end().0));
@@ -219,7 +219,7 @@ pub fn try_open(
 
     let mut core = Core::new(core, restored(&store, &recovered));
     if let Some(doubt) = doubt {
-        core.doubt_tail(doubt.committed, doubt.waited);
+        core.doubt_tail(doubt.committed, doubt.lacks_vote, doubt.waited);
     }
 
     let commit = core.status().commit;

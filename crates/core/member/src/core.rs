@@ -116,6 +116,10 @@ pub enum Input {
     /// Whether a watch stream of this member expects its events at once. If none does, the leader may defer its commit
     /// index.
     Watched(bool),
+    /// An operator lets this member, if it is in doubt, continue without the voters that are down.
+    AcceptLoss,
+    /// This member has answered that it has lost its data.
+    DataLost(MemberId),
 }
 
 /// A request to promote a learner.
@@ -237,24 +241,21 @@ impl Core {
     }
 
     /// Declares that the write-ahead log may have lost its end. See [`Raft::doubt_tail`]. Earlier runs have `waited`.
-    pub(crate) fn doubt_tail(&mut self, committed: (Index, Term), waited: Duration) {
+    pub(crate) fn doubt_tail(&mut self, committed: (Index, Term), lacks_vote: bool, waited: Duration) {
         let left = self.config.torn_tail_timeout.saturating_sub(waited);
-        let ticks = left.as_millis().div_ceil(self.config.tick_ms.into());
-        self.raft.doubt_tail(committed, ticks.try_into().unwrap_or(u32::MAX));
+        // A limit of many years is none.
+        let ticks = left.as_millis().div_ceil(self.config.tick_ms.into()).try_into().ok();
+        self.raft.doubt_tail(raft::TornTail { committed, lacks_vote, ticks });
     }
 
     /// How much of that wait is over. Whole seconds keep the status from changing at each tick.
     fn doubt_time(&self) -> DoubtTime {
-        if self.raft.doubt() == raft::Doubt::Settled {
-            return DoubtTime::default();
-        }
+        let Some(ticks) = self.raft.doubt_ticks_left() else { return DoubtTime::default() };
 
-        let left = Duration::from_millis(self.config.tick_ms).saturating_mul(self.raft.doubt_ticks_left());
-        let waited = self.config.torn_tail_timeout.saturating_sub(left);
-        DoubtTime {
-            waited_seconds: waited.as_secs(),
-            seconds_left: self.config.torn_tail_timeout.as_secs() - waited.as_secs(),
-        }
+        let left = Duration::from_millis(self.config.tick_ms).saturating_mul(ticks);
+        let limit = Some(self.config.torn_tail_timeout).filter(|limit| *limit != Duration::MAX).unwrap_or_default();
+        let waited_seconds = limit.saturating_sub(left).as_secs();
+        DoubtTime { waited_seconds, seconds_left: Some(limit.as_secs() - waited_seconds) }
     }
 
     /// Processes one input. [`Core::take`] returns the resulting work.
@@ -303,6 +304,8 @@ impl Core {
             Input::Campaign => {}
             Input::SendCommits => self.raft.flush_commits(),
             Input::Watched(is_watched) => self.raft.allow_late_commits(!is_watched),
+            Input::AcceptLoss => self.raft.accept_loss(),
+            Input::DataLost(id) => self.raft.excuse_voter(id),
         }
     }
 
@@ -463,6 +466,7 @@ impl Core {
             lease_extension: self.leases.extension,
             doubt: self.raft.doubt(),
             doubt_time: self.doubt_time(),
+            awaited_voters: self.raft.awaited_voters(),
         }
     }
 

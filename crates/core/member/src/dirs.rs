@@ -44,8 +44,12 @@ pub const REJOINING: &str = "member/rejoining";
 pub const STOPPED: &str = "member/stopped";
 /// The record of roughly how far a member has come.
 pub const PROGRESS: &str = "member/progress";
+/// The second record of the term and the vote.
+pub const VOTE: &str = "member/vote";
 /// The marker of a write-ahead log that may have lost its end, until the peers have settled that.
 pub const TAIL_IN_DOUBT: &str = "member/tail-in-doubt";
+/// The marker of an operator's decision to end that doubt without the voters that are down.
+pub const LOSS_ACCEPTED: &str = "member/loss-accepted";
 /// The marker of such a doubt that no peer has settled.
 pub const POSSIBLE_LOSS: &str = "member/possible-loss";
 /// The name of the file in a linked directory that records which data directory uses it.

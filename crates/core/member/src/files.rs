@@ -1,7 +1,7 @@
 //! Durable file operations with errors that name the path.
 
 use crate::Fault;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use disk::{Disk, DiskFile, OpenMode};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -49,6 +49,33 @@ pub fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> Result<(), Fault> {
     let file = create(disk, &new)?;
     file.write_at(0, &[bytes]).and_then(|()| file.sync()).map_err(at(&new))?;
     rename(disk, &new, path)
+}
+
+/// Writes little-endian numbers and their CRC-32C durably. An existing file is overwritten in place, which needs no
+/// free space, and is atomic within a sector.
+pub fn write_record(disk: &dyn Disk, path: &str, fields: &[u64]) -> Result<(), Fault> {
+    let mut bytes: Vec<u8> = fields.iter().flat_map(|field| field.to_le_bytes()).collect();
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+
+    if !exists(disk, path)? {
+        return write(disk, path, &bytes);
+    }
+    let file = disk.open(path, OpenMode::ReadWrite).map_err(at(path))?;
+    file.write_at(0, &[&bytes]).and_then(|()| file.sync()).map_err(at(path))
+}
+
+/// The numbers of [`write_record`], if the file exists and is intact.
+pub fn read_record<const N: usize>(disk: &dyn Disk, path: &str) -> Result<Option<[u64; N]>, Fault> {
+    if !exists(disk, path)? {
+        return Ok(None);
+    }
+    let mut bytes = match read(disk, path) {
+        Err(Fault::File { source, .. }) if disk::is_unreadable(&source) => return Ok(None),
+        read => read?,
+    };
+
+    let is_intact = |(fields, sum): (&[u8], &[u8])| sum.starts_with(&crc32c::crc32c(fields).to_le_bytes());
+    Ok(bytes.split_at_checked(8 * N).is_some_and(is_intact).then(|| std::array::from_fn(|_| bytes.get_u64_le())))
 }
 
 /// Renames a file within its directory.

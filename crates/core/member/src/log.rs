@@ -15,9 +15,11 @@ mod retained;
 mod scan;
 mod segment;
 mod terms;
+mod vote;
 
-use crate::Fault;
-use crate::ids::{Index, Term};
+use crate::dirs::VOTE;
+use crate::ids::{Index, MemberId, Term};
+use crate::{Fault, files};
 use disk::{Disk, LogKind, OpenMode, SegmentHeader, SegmentWriter};
 use frame::Frame;
 use raft::{Append, AppendMark, HardState};
@@ -33,6 +35,7 @@ pub(crate) use recover::Unopened;
 pub use retained::Release;
 pub(crate) use scan::{End, intact_end, scan_end};
 pub use scan::{Hidden, Scanned, scan};
+pub(crate) use vote::VoteRecord;
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
 const GROWTH_FACTOR_MAX: u64 = 16;
@@ -51,6 +54,8 @@ pub struct Log {
     retained: Retained,
     writer: SegmentWriter,
     hard_state: HardState,
+    /// The term and the vote that were last given to their second record.
+    recorded_vote: Option<(Term, MemberId)>,
     terms: Terms,
     stats: Stats,
 }
@@ -91,6 +96,7 @@ impl Log {
         }
         let at = |source| Fault::Log { path: dir.to_owned(), source };
         disk.create_dir(dir).map_err(at)?;
+        files::remove(disk, VOTE)?;
         let hard_state = HardState::default();
         let terms = Terms::from(Index(0), Term(0));
         let header = SegmentHeader { kind: LogKind::WAL, sequence: 0, chain_seed: 0 };
@@ -105,6 +111,7 @@ impl Log {
             retained: Retained::default(),
             writer,
             hard_state,
+            recorded_vote: None,
             terms,
             stats: Stats::default(),
         })
@@ -135,7 +142,7 @@ impl Log {
         log: Unopened,
         segment_bytes: u64,
     ) -> Result<(Log, Recovered), Fault> {
-        let Unopened { recovered, segments, terms, tail, .. } = log;
+        let Unopened { recovered, vote, segments, terms, tail, .. } = log;
         let path = path_of(dir, tail.header.sequence);
         let mut writer = SegmentWriter::resume(disk, &path, &tail).map_err(|source| Fault::Log { path, source })?;
         writer.allocate(segment_bytes);
@@ -150,6 +157,7 @@ impl Log {
             retained,
             writer,
             hard_state,
+            recorded_vote: (vote != VoteRecord::Unknown).then_some((hard_state.term, hard_state.vote)),
             terms,
             stats,
         };
@@ -221,6 +229,7 @@ impl Log {
             self.writer.sync().map_err(|source| self.fault(source))?;
             self.stats.syncs += 1;
         }
+        self.record_vote()?;
 
         if self.writer.len() >= self.segment_bytes {
             match self.cut() {
@@ -252,7 +261,27 @@ impl Log {
         self.gather(append, &mut frames);
         self.writer = new_segment(&*self.disk, &self.dir, header, &frames)?;
         self.writer.allocate(self.segment_bytes);
+        self.record_vote()
+    }
+
+    /// Updates the second record of the term and the vote, which must be durable in the log.
+    pub(crate) fn record_vote(&mut self) -> Result<(), Fault> {
+        let current = Some((self.hard_state.term, self.hard_state.vote));
+        if self.recorded_vote != current {
+            vote::write(&*self.disk, self.identity, self.hard_state)?;
+            self.recorded_vote = current;
+        }
         Ok(())
+    }
+
+    /// Writes the term and the vote again that only that record has kept. On a full disk, the next append does.
+    pub(crate) fn restore_vote(&mut self) -> Result<(), Fault> {
+        let (mark, hard_state) = (AppendMark::default(), Some(self.hard_state));
+        let append = Append { mark, entries: vec![], hard_state, snapshot: None, must_sync: true, dropped: vec![] };
+        match self.append(&[append]) {
+            Err(fault) if !fault.is_full() => Err(fault),
+            _ => Ok(()),
+        }
     }
 
     /// Takes the segments that hold nothing above `release.index` out of the log, and retains or deletes them. Each step

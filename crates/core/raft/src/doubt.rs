@@ -1,54 +1,64 @@
 //! A member whose log may have lost its end (Alagappan et al., "Protocol-Aware Recovery", FAST 2018).
 //!
-//! A damaged last write looks like one that a crash has torn, but it may have been acknowledged. The member's own log
-//! then no longer shows which candidates have all committed entries. Another voter has each of them, so the member helps
-//! only a candidate that is at least as recent as **every** other voter. The lost write may also have held a vote, so
-//! no voter but the candidate may have reached the term of the election before.
+//! A damaged last block looks like a write that a crash has torn, but it may have held several acknowledged writes. The
+//! member's own log then no longer shows which candidates have all committed entries. It still knows its term (or learns
+//! it first, see `lost_vote`), so it has acknowledged nothing in a later one. That is the *term in doubt*.
+//!
+//! The member helps a candidate only if one of two things shows that the candidate lacks nothing:
+//!
+//! - Its log reaches the *bound*, a position that the lost log cannot have passed. Any entry of a later term does. The
+//!   leader of the term in doubt lowers the bound when it tells where its log has ended, or appends a proposal that this
+//!   member has made since its start.
+//! - Its log is as recent as that of **every** other voter. A voter's report counts only from a later term. Until then
+//!   the voter may still receive an entry, which a leader would commit with the lost acknowledgement.
+//!
+//! Neither depends on when a message was sent, so late ones do no harm.
 //!
 //! Requests for votes and pre-votes carry the sender's term and the end of its log, also those of etcd. A member in
 //! doubt learns both from them, and announces its own in pre-vote requests whose responses it does not count. Quorate adds
 //! both to these responses, so that the member need not wait for the election timeout of each voter.
-//!
-//! Hearing fewer voters is not enough. A leader that was not heard can still count this member's lost acknowledgement,
-//! together with later ones of those that were.
-//!
-//! One voter is enough if it was the last leader, and has run ever since. It has every entry of its term, and all that
-//! were committed before. A later leader would have needed the vote of any quorum, so a quorum that has not left that
-//! term shows that there was none. The exception is this member's own vote, if that is what it has lost. It has then
-//! acknowledged nothing since, so that leader has committed nothing. But its entries must never prevail over those of
-//! the next leader, so that one skips all terms in which the vote may have been.
 
 use bytes::Bytes;
 
 use crate::quorum::Tally;
-use crate::role::{Doubt, Heard, Inquiry, State};
-use crate::{Index, MemberId, Message, MessageKind, Raft, Term};
+use crate::role::{Doubt, Inquiry, State};
+use crate::{Entry, Index, MemberId, Message, MessageKind, Raft, Term};
 
 /// The context of the requests of a member in doubt, and of the responses that carry the end of a log. etcd ignores it.
 pub(crate) const INQUIRY: &[u8] = b"QuorateInquiry";
 
-/// How far a lost vote can be beyond the last leader's term. Each step is a campaign of which that leader has not
-/// heard, so this many take at least eleven days with the default election timeout.
-const SKIPPED_TERMS: u64 = 1_000_000;
+/// How many of its latest proposals a member in doubt looks for in the leader's appends.
+const PROPOSALS_MAX: usize = 16;
 
-fn last_skipped(leader: &Heard) -> Term {
-    Term(leader.first_term.0.saturating_add(SKIPPED_TERMS))
+/// What a start knows about a log that may have lost its end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TornTail {
+    /// The index and term of an entry that is known to be committed, or zeros.
+    pub committed: (Index, Term),
+    /// Whether a later term or vote than the restored one may be lost too.
+    pub lacks_vote: bool,
+    /// How long the member waits before it accepts a loss. The ticks count only while it has no leader and after a
+    /// quorum has answered. `None` is no limit.
+    pub ticks: Option<u32>,
 }
 
 impl Raft {
-    /// Declares that the log may have lost its end. Call it before any input. `committed` is the index and term of an
-    /// entry that is known to be committed, or zeros.
-    ///
-    /// The member waits for `ticks`, which count only while it has no leader and after a quorum has answered.
-    pub fn doubt_tail(&mut self, (index, term): (Index, Term), ticks: u32) {
+    /// Declares that the log may have lost its end. Call it before any input. No proposal of this run may equal one of
+    /// an earlier run.
+    pub fn doubt_tail(&mut self, TornTail { committed: (index, term), lacks_vote, ticks }: TornTail) {
         self.inquiry = Inquiry {
             doubt: Doubt::Waiting,
             last: self.tail.last_index(),
-            first_term: self.term,
+            highest_term: lacks_vote.then_some(self.term),
+            bound: (self.term, Index::MAX),
             committed: (term, index),
             ticks_left: ticks,
             ..Inquiry::default()
         };
+        if lacks_vote {
+            // The term of the last entry may be ahead of the hard state. Any write would record the vote as known.
+            (self.writes.submitted.term, self.writes.submitted.vote) = (self.term, self.vote);
+        }
     }
 
     /// The state of the doubt that [`Raft::doubt_tail`] has declared.
@@ -56,101 +66,150 @@ impl Raft {
         self.inquiry.doubt
     }
 
-    /// The rest of the wait that [`Raft::doubt_tail`] has declared.
-    pub fn doubt_ticks_left(&self) -> u32 {
+    /// The rest of the wait that [`Raft::doubt_tail`] has declared, if it has a limit.
+    pub fn doubt_ticks_left(&self) -> Option<u32> {
         self.inquiry.ticks_left
     }
 
-    /// Whether the doubt allows this member to help `candidate`, whose log has this `end`, to lead `term`.
-    pub(crate) fn may_elect(&self, candidate: MemberId, term: Term, end: (Term, Index)) -> bool {
+    /// The voters that a member in doubt needs next: those that have not answered, then those that have not told the end
+    /// of their logs, and then those whose logs are more recent than its own.
+    pub fn awaited_voters(&self) -> Vec<MemberId> {
+        if self.inquiry.doubt != Doubt::Waiting {
+            return Vec::new();
+        }
+
+        let Inquiry { contacts, ends, .. } = &self.inquiry;
+        let stages: [&dyn Fn(&MemberId) -> bool; 3] =
+            [&|id| !contacts.contains(id), &|id| !ends.contains_key(id), &|id| ends[id] > self.log_end()];
+        let mut awaited = stages.into_iter().map(|is_awaited| self.other_voters().filter(is_awaited).collect());
+        awaited.find(|ids: &Vec<MemberId>| !ids.is_empty()).unwrap_or_default()
+    }
+
+    /// Ends the wait as soon as it delays an election.
+    pub fn accept_loss(&mut self) {
+        if self.inquiry.doubt == Doubt::Waiting {
+            self.inquiry.ticks_left = Some(0);
+        }
+    }
+
+    /// Stops waiting for a voter that has lost its data. The doubt then ends with a possible loss.
+    pub fn excuse_voter(&mut self, id: MemberId) {
+        if !self.hears_leader() && self.awaited_voters().contains(&id) {
+            self.inquiry.excused.insert(id);
+            self.inquiry.contacts.insert(id);
+            self.inquiry.ends.insert(id, (Term(0), Index(0)));
+        }
+    }
+
+    /// Whether the doubt allows this member to help `candidate`, whose log has this `end`.
+    pub(crate) fn may_elect(&self, candidate: MemberId, end: (Term, Index)) -> bool {
         if self.inquiry.doubt != Doubt::Waiting {
             return true;
         }
-        if end < self.inquiry.committed {
+        if self.lacks_vote() || end < self.inquiry.committed {
             return false;
         }
 
-        self.all_voters_but(candidate, |heard| heard.first_term < term && heard.end <= end)
-            || self.last_leader().is_some_and(|(_, heard)| last_skipped(&heard) < term && heard.end <= end)
+        let is_covered = |id| id == candidate || self.inquiry.ends.get(&id).is_some_and(|other| *other <= end);
+        end >= self.inquiry.bound || self.all_other_voters(is_covered)
     }
 
-    /// The voter that provably was the last leader, and has run since.
-    fn last_leader(&self) -> Option<(MemberId, Heard)> {
-        let (&leader, &heard) = self.inquiry.voters.iter().find(|(_, heard)| heard.led == Some(heard.first_term))?;
-        if heard.end.0 != heard.first_term || self.tail.has_change(self.applied, self.commit) {
-            return None;
-        }
-
-        let first_term = |id| match id == self.config.id {
-            true => Some(self.inquiry.first_term),
-            false => self.inquiry.voters.get(&id).map(|heard| heard.first_term),
-        };
-        let has_stayed = |id| first_term(id).map(|term| term <= heard.first_term);
-        let is_last = has_stayed(self.config.id) == Some(true) && self.voters.tally(has_stayed) == Tally::Won;
-        is_last.then_some((leader, heard))
+    fn other_voters(&self) -> impl Iterator<Item = MemberId> {
+        self.voters.voter_ids().into_iter().filter(|id| *id != self.config.id)
     }
 
-    /// Moves this member and the last leader into the last skipped term. That leader would otherwise learn of it only
-    /// after a failed campaign.
-    fn skip_terms(&mut self) {
-        let Some((leader, heard)) = self.last_leader() else { return };
-        if self.term >= last_skipped(&heard) || self.hears_leader() || self.all_voters_but(MemberId::NONE, |_| true) {
-            return;
-        }
-
-        self.become_follower(last_skipped(&heard), MemberId::NONE);
-        let mut refusal = Message::new(MessageKind::PreVoteResp, leader);
-        refusal.term = self.term;
-        refusal.reject = true;
-        self.send(refusal);
-    }
-
-    fn all_voters_but(&self, candidate: MemberId, holds: impl Fn(&Heard) -> bool) -> bool {
-        let mut others = self.voters.voter_ids().into_iter().filter(|id| ![self.config.id, candidate].contains(id));
+    pub(crate) fn all_other_voters(&self, holds: impl Fn(MemberId) -> bool) -> bool {
         // The voters are not known until the committed changes are applied.
-        !self.tail.has_change(self.applied, self.commit)
-            && others.all(|id| self.inquiry.voters.get(&id).is_some_and(&holds))
+        !self.tail.has_change(self.applied, self.commit) && self.other_voters().all(holds)
+    }
+
+    fn term_in_doubt(&self) -> Term {
+        self.inquiry.bound.0
     }
 
     /// Learns from a valid message of any term.
     pub(crate) fn inquire(&mut self, message: &Message) {
-        use MessageKind::{PreVote, PreVoteResp, Vote};
-        if self.inquiry.doubt != Doubt::Waiting || !matches!(message.kind, Vote | PreVote | PreVoteResp) {
-            return;
-        }
-        if self.voters.is_voter(message.from) || self.inquiry.contacts.is_empty() {
-            self.inquiry.contacts.insert(message.from);
-        }
-
-        let term = match message.kind {
-            PreVote => Some(message.term.previous()),
-            // The response carries its sender's own term in `commit`. See `describe_log`.
-            PreVoteResp => (message.context == INQUIRY).then_some(Term(message.commit.0).min(message.term)),
-            _ => Some(message.term),
-        };
-        if let Some(term) = term.filter(|_| self.voters.is_voter(message.from)) {
-            let end = (message.log_term, message.index);
-            let heard = self.inquiry.voters.entry(message.from).or_insert(Heard { first_term: term, end, led: None });
-            heard.end = end;
-            if message.kind == PreVoteResp {
-                heard.led = Some(Term(message.reject_hint.0)).filter(|led| *led != Term(0));
+        use MessageKind::{App, Heartbeat, PreVote, PreVoteResp, Vote};
+        match (self.inquiry.doubt, message.kind) {
+            (Doubt::Waiting | Doubt::Abandoned(_), Heartbeat) => self.leave_term_if_forgotten(message),
+            (Doubt::Waiting, App) => self.find_own_proposal(&message.entries),
+            (Doubt::Waiting, Vote | PreVote | PreVoteResp) => {
+                self.note_contact(message.from);
+                self.note_report(message);
+                self.abandon_if_due();
             }
-
-            if term > self.term && !self.hears_leader() {
-                // This member could otherwise never campaign in a term that is late enough.
-                self.become_follower(term, MemberId::NONE);
-            }
+            _ => {}
         }
-        self.abandon_if_due();
     }
 
-    /// Adds to the response to an inquiry this member's term, the end of its log, and the last term that it has led in
-    /// this run. Older builds leave the last at 0.
+    pub(crate) fn note_contact(&mut self, id: MemberId) {
+        if self.voters.is_voter(id) || self.inquiry.contacts.is_empty() {
+            self.inquiry.contacts.insert(id);
+        }
+    }
+
+    fn note_report(&mut self, message: &Message) {
+        let (term, led) = match message.kind {
+            _ if !self.voters.is_voter(message.from) => return,
+            MessageKind::PreVote => (message.term.previous(), Term(0)),
+            MessageKind::Vote => (message.term, Term(0)),
+            _ if message.context != INQUIRY => return,
+            // See `describe_log`.
+            _ => (Term(message.commit.0).min(message.term), Term(message.reject_hint.0)),
+        };
+
+        let end = (message.log_term, message.index);
+        if term > self.term_in_doubt() {
+            self.inquiry.ends.insert(message.from, end);
+        }
+        if led == self.term_in_doubt() && end.0 == led {
+            self.inquiry.bound = self.inquiry.bound.min(end);
+        }
+
+        if term > self.term && !self.hears_leader() {
+            // Its inquiries would otherwise be refused for their term.
+            self.become_follower(term, MemberId::NONE);
+        }
+    }
+
+    /// Answers an inquiry with this member's term, the end of its log, and the last term that it has led in this run. A
+    /// leader tells none, because its log still grows.
     pub(crate) fn describe_log(&self, response: &mut Message) {
+        let led = self.last_led.filter(|_| !matches!(self.state, State::Leader(_)));
+
         (response.log_term, response.index) = self.log_end();
         response.commit = Index(self.term.0);
-        response.reject_hint = Index(self.last_led.unwrap_or_default().0);
+        response.reject_hint = Index(led.unwrap_or_default().0);
         response.context = Bytes::from_static(INQUIRY);
+    }
+
+    /// Remembers a proposal of this member on its way to the leader.
+    pub(crate) fn note_own_proposal(&mut self, entry: &Entry) {
+        if self.inquiry.doubt != Doubt::Waiting || entry.data.is_empty() {
+            return;
+        }
+
+        let proposals = &mut self.inquiry.proposals;
+        proposals.truncate(PROPOSALS_MAX - 1);
+        proposals.push_front(entry.data.clone());
+    }
+
+    /// The leader has appended such an entry after everything that it had sent to the previous run.
+    fn find_own_proposal(&mut self, entries: &[Entry]) {
+        let term = self.term_in_doubt();
+        let is_own = |entry: &&Entry| entry.term == term && self.inquiry.proposals.contains(&entry.data);
+        if let Some(entry) = entries.iter().find(is_own) {
+            self.inquiry.bound = self.inquiry.bound.min((term, entry.index));
+        }
+    }
+
+    /// A heartbeat commits what its receiver has acknowledged. If that is lost, the log ends earlier or has replaced
+    /// entries again, and this leader would never resend it. The leader of the next term knows no acknowledgements.
+    fn leave_term_if_forgotten(&mut self, heartbeat: &Message) {
+        let is_in_doubt = heartbeat.term == self.term && self.term == self.term_in_doubt();
+        if is_in_doubt && heartbeat.commit > self.commit && !self.tail.matches(heartbeat.commit, self.term) {
+            self.become_follower(self.term.next(), MemberId::NONE);
+        }
     }
 
     pub(crate) fn tick_doubt(&mut self) {
@@ -158,46 +217,72 @@ impl Raft {
             return;
         }
 
-        self.skip_terms();
-        if matches!(self.state, State::Follower { .. }) {
+        if self.lacks_vote() {
+            self.ask_for_terms();
+        } else if matches!(self.state, State::Follower { .. }) {
+            self.end_term_in_doubt();
             self.send_vote_requests(MessageKind::PreVote, self.term.next(), Bytes::from_static(INQUIRY));
         }
-        self.inquiry.ticks_left = self.inquiry.ticks_left.saturating_sub(self.delays_election().into());
+
+        let elapsed = self.delays_election().into();
+        self.inquiry.ticks_left = self.inquiry.ticks_left.map(|ticks| ticks.saturating_sub(elapsed));
         self.abandon_if_due();
+    }
+
+    /// Moves the voters to a later term, so that their reports count. That happens only when all have answered, because
+    /// after a restart the later term would be the one in doubt, and it has no leader that could lower the bound.
+    fn end_term_in_doubt(&mut self) {
+        let unreported: Vec<MemberId> = self.other_voters().filter(|id| !self.inquiry.ends.contains_key(id)).collect();
+        if unreported.is_empty() || !self.all_other_voters(|id| self.inquiry.contacts.contains(&id)) {
+            return;
+        }
+
+        if self.term == self.term_in_doubt() {
+            self.become_follower(self.term.next(), MemberId::NONE);
+        }
+        // etcd takes no term from a request for a pre-vote.
+        for id in unreported {
+            self.send(Message { term: self.term, reject: true, ..Message::new(MessageKind::PreVoteResp, id) });
+        }
     }
 
     /// Ends the wait if its time is over, or if no voter has the entry that is known to be committed.
     fn abandon_if_due(&mut self) {
-        let Inquiry { committed, ticks_left, .. } = self.inquiry;
+        let Inquiry { committed, ticks_left, ref ends, .. } = self.inquiry;
         let is_lost = self.log_end() < committed
             && self.voters.is_voter(self.config.id)
-            && self.all_voters_but(MemberId::NONE, |heard| heard.end < committed);
-        if !self.hears_leader() && (is_lost || ticks_left == 0 && self.delays_election()) {
+            && self.all_other_voters(|id| ends.get(&id).is_some_and(|end| *end < committed));
+
+        if !self.hears_leader() && (is_lost || ticks_left == Some(0) && self.delays_election()) {
+            self.assume_vote();
             self.inquiry.doubt = Doubt::Abandoned(self.inquiry.last);
         }
     }
 
-    /// Handles the commit index of an accepted heartbeat. This member has acknowledged that entry, so it is durable. If
-    /// it is of the leader's term, the log has everything that earlier leaders have committed.
+    /// Handles the commit index of an accepted heartbeat. At or beyond the bound, this run has acknowledged that entry,
+    /// so the log has everything again that a leader can count.
     pub(crate) fn settle_by_heartbeat(&mut self, commit: Index) {
         if self.inquiry.doubt != Doubt::Waiting || self.tail.term(commit) != Some(self.term) {
             return;
         }
+
         let (term, index) = self.inquiry.committed;
         match self.tail.term(index.min(commit)) {
             // The others have elected a leader that has lost the same entry.
             Some(found) if found != term && (index <= commit || found > term) => {
                 self.inquiry.doubt = Doubt::Abandoned(self.inquiry.last);
             }
-            _ if index <= commit => self.settle(),
+            _ if index <= commit && (self.term, commit) >= self.inquiry.bound => self.settle(),
             _ => {}
         }
     }
 
-    /// Ends a wait without a loss.
+    /// Ends a wait, because the log has everything that any voter has.
     pub(crate) fn settle(&mut self) {
-        if self.inquiry.doubt == Doubt::Waiting {
-            self.inquiry = Inquiry::default();
+        match self.inquiry.doubt {
+            Doubt::Waiting if self.inquiry.excused.is_empty() => self.inquiry = Inquiry::default(),
+            Doubt::Waiting => self.inquiry.doubt = Doubt::Abandoned(self.inquiry.last),
+            Doubt::Settled | Doubt::Abandoned(_) => {}
         }
     }
 

@@ -83,7 +83,7 @@ impl Raft {
         self.voters.is_voter(self.config.id)
             && self.restoring == Index(0)
             && !self.may_have_lost_entries()
-            && self.may_elect(self.config.id, self.term.next(), self.log_end())
+            && self.may_elect(self.config.id, self.log_end())
     }
 
     /// The term and index of the last entry, in the order in which elections compare them.
@@ -159,7 +159,7 @@ impl Raft {
         let grant = can_vote
             && self.is_up_to_date(message)
             && !self.may_have_lost_entries()
-            && self.may_elect(message.from, message.term, (message.log_term, message.index));
+            && self.may_elect(message.from, (message.log_term, message.index));
         let kind = if pre { MessageKind::PreVoteResp } else { MessageKind::VoteResp };
         let mut response = Message::new(kind, message.from);
         response.reject = !grant;
@@ -253,7 +253,7 @@ impl Raft {
         self.enter_term(self.term);
         self.fast_election = None;
         self.last_led = Some(self.term);
-        // A member in doubt campaigns only if no voter has a more recent log.
+        // A member in doubt campaigns only if its own log provably lacks nothing.
         self.settle();
         let last = self.tail.last_index();
         let mut progress: std::collections::BTreeMap<MemberId, Progress> =

@@ -32,7 +32,7 @@
 //! `election`, `fast_election` (when the leader is reported down), `replication` (leader), `follower`, `change`
 //! (membership), `progress` (one peer as the leader sees it), `read` (linearizable reads), `step` (validation and
 //! dispatch of messages), `contradiction` (protocol violations), `doubt` (a log that may have lost its end),
-//! `compaction`, `error`, `output`, `status`.
+//! `lost_vote` (and its term with it), `fingerprint` (for the model checker), `compaction`, `error`, `output`, `status`.
 
 mod change;
 mod compaction;
@@ -42,7 +42,9 @@ mod dropped;
 mod election;
 mod error;
 mod fast_election;
+mod fingerprint;
 mod follower;
+mod lost_vote;
 mod message;
 mod output;
 mod progress;
@@ -61,6 +63,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+pub use doubt::TornTail;
 pub use error::{Contradiction, DropReason, ProposeError, Refused};
 pub use fast_election::SUBTICKS_PER_TICK;
 pub use ids::{Index, MemberId, Term};
@@ -158,7 +161,7 @@ pub struct Restored {
 }
 
 /// The consensus state of one member. See the crate documentation.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Raft {
     config: Config,
     rng: fastrand::Rng,
@@ -486,7 +489,8 @@ impl Raft {
             self.acknowledged_in = self.term;
         }
         match message.kind {
-            AppResp | Vote | VoteResp | PreVoteResp => self.writes.held.messages.push(message),
+            // A request for a pre-vote shows a member in doubt that its sender has left the earlier terms for good.
+            AppResp | Vote | VoteResp | PreVote | PreVoteResp => self.writes.held.messages.push(message),
             _ => self.messages.push(message),
         }
     }

@@ -58,7 +58,7 @@ impl TryFrom<i32> for EntryKind {
 }
 
 /// One position of the replicated log. Cloning is cheap: `data` is shared.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Entry {
     /// The type of `data`.
     pub kind: EntryKind,
@@ -87,7 +87,7 @@ fn varint_len(value: u64) -> usize {
 }
 
 /// The state that must survive a crash, besides the entries.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct HardState {
     /// The highest term seen.
     pub term: Term,
@@ -98,7 +98,7 @@ pub struct HardState {
 }
 
 /// A configuration as it is stored and sent. Lists are sorted by id when they come from this crate.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct ConfState {
     /// Members whose votes and acknowledgements count.
     pub voters: Vec<MemberId>,
@@ -113,7 +113,7 @@ pub struct ConfState {
 }
 
 /// A snapshot's position in the log, and the configuration at that position.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct SnapshotMeta {
     /// The last entry the snapshot covers.
     pub index: Index,
@@ -124,7 +124,7 @@ pub struct SnapshotMeta {
 }
 
 /// A snapshot message's content. The state itself travels outside raft.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Snapshot {
     /// Position and configuration.
     pub meta: SnapshotMeta,
@@ -262,7 +262,7 @@ impl TryFrom<u8> for MessageKind {
 }
 
 /// One message between members. Fields that a kind does not use are zero or empty.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Message {
     /// The message type.
     pub kind: MessageKind,

@@ -83,7 +83,7 @@ pub struct Append {
 }
 
 /// A read may be answered from any state that has applied `index`.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ReadReady {
     /// A commit index that was current at some point after the read was requested.
     pub index: Index,
@@ -92,7 +92,7 @@ pub struct ReadReady {
 }
 
 /// Volatile state, which is reported but not stored.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct SoftState {
     /// The leader of this term, or [`MemberId::NONE`](MemberId::NONE).
     pub leader: MemberId,

@@ -15,6 +15,7 @@
 //! until the transfer has finished. This module only tracks state. `replication` decides what to send.
 
 use std::collections::VecDeque;
+use std::hash::{Hash, Hasher};
 
 use crate::{Entry, Index};
 
@@ -23,7 +24,7 @@ use crate::{Entry, Index};
 pub(crate) const PROBE_BYTES_MAX: usize = 4 << 10;
 
 /// How entries are sent to a member.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Stream {
     /// Send one message and wait for the response.
     Probe,
@@ -46,7 +47,7 @@ pub enum SnapshotOutcome {
 }
 
 /// Messages sent and not yet acknowledged: the last index of each, and its bytes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Hash, Debug)]
 struct InFlight {
     sent: VecDeque<(Index, usize)>,
     bytes: usize,
@@ -110,6 +111,15 @@ pub(crate) struct Progress {
     silent_ticks: u32,
     /// Ticks for which it has lacked entries and acknowledged none.
     stalled_ticks: u32,
+}
+
+/// Omits the timers, and the activity that they measure. See `fingerprint`.
+impl Hash for Progress {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (self.matched, self.next, self.stream, self.learner, self.paused).hash(hasher);
+        (self.sent_commit, self.awaited, self.allows_late_commits, &self.in_flight).hash(hasher);
+        (&self.fetched, self.is_fetching, self.is_recovering).hash(hasher);
+    }
 }
 
 impl Progress {

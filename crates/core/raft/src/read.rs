@@ -22,14 +22,14 @@ pub const READS_WAITING_MAX: usize = 65_536;
 const CONTEXTS_REMEMBERED: usize = 256;
 
 /// A read and the member that requested it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Hash, Debug)]
 pub(crate) struct ReadRequest {
     pub(crate) from: MemberId,
     pub(crate) context: Bytes,
 }
 
 /// The pending reads of a leader in one term.
-#[derive(Debug, Default)]
+#[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct Reads {
     /// Requested before the first commit of the term.
     held: Vec<ReadRequest>,
@@ -102,7 +102,7 @@ impl Reads {
 }
 
 /// The most recent contexts, to detect reuse.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Contexts {
     order: VecDeque<Bytes>,
     known: BTreeSet<Bytes>,

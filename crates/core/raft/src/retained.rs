@@ -19,7 +19,7 @@ const FETCH_MESSAGES: usize = 8;
 
 /// A request for compacted entries that a peer needs. Each must be answered with
 /// [`Raft::fetched`](crate::Raft::fetched).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Fetch {
     /// The peer.
     pub to: MemberId,
@@ -34,7 +34,7 @@ pub struct Fetch {
 }
 
 /// The terms of the retained positions. They end just before the first entry of the tail.
-#[derive(Debug, Default)]
+#[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct Retained {
     /// The first index and the term of each run of equal terms. The very first position has a term but no entry.
     runs: VecDeque<(Index, Term)>,

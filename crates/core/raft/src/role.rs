@@ -1,6 +1,8 @@
 //! The roles and their state. Changing the role drops the old role's state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
 
 use crate::progress::Progress;
 use crate::read::Reads;
@@ -22,7 +24,7 @@ pub enum Role {
 }
 
 /// A role with its state.
-#[derive(Debug)]
+#[derive(Clone, Hash, Debug)]
 pub(crate) enum State {
     /// `leader` may be unknown ([`MemberId::NONE`]).
     Follower {
@@ -43,7 +45,7 @@ pub(crate) enum State {
 pub(crate) type Votes = BTreeMap<MemberId, Ballot>;
 
 /// One voter's answer to a campaign.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Ballot {
     Granted,
     Rejected,
@@ -59,7 +61,7 @@ pub(crate) struct FastElection {
 }
 
 /// Whether a member's log may lack entries that it has acknowledged. See [`Raft::doubt_tail`](crate::Raft::doubt_tail).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum Doubt {
     /// There was no doubt, or a leader has settled it.
     #[default]
@@ -71,33 +73,30 @@ pub enum Doubt {
 }
 
 /// What a member in doubt has learned since its start.
-#[derive(Debug, Default)]
+#[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct Inquiry {
     pub(crate) doubt: Doubt,
     /// The last index at the start.
     pub(crate) last: Index,
-    /// The term at the start.
-    pub(crate) first_term: Term,
+    /// While the member lacks its vote: the highest term that it has heard of.
+    pub(crate) highest_term: Option<Term>,
+    /// The term in doubt, and an index that the lost log cannot have passed in that term.
+    pub(crate) bound: (Term, Index),
     /// The term and index of an entry that is known to be committed.
     pub(crate) committed: (Term, Index),
-    pub(crate) voters: BTreeMap<MemberId, Heard>,
+    /// The term and index of each voter's last entry, after it has left the term in doubt.
+    pub(crate) ends: BTreeMap<MemberId, (Term, Index)>,
     /// The peers that have taken part in an election.
     pub(crate) contacts: BTreeSet<MemberId>,
-    pub(crate) ticks_left: u32,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Heard {
-    /// The voter's term in its first message. No election that it had begun before this member's start is later.
-    pub(crate) first_term: Term,
-    /// The term and index of its last entry.
-    pub(crate) end: (Term, Index),
-    /// The last term that it has led since its own start, if it has told that.
-    pub(crate) led: Option<Term>,
+    /// The voters that have lost their data.
+    pub(crate) excused: BTreeSet<MemberId>,
+    /// The data of this member's latest proposals.
+    pub(crate) proposals: VecDeque<Bytes>,
+    pub(crate) ticks_left: Option<u32>,
 }
 
 /// The state of a leader.
-#[derive(Debug)]
+#[derive(Clone, Hash, Debug)]
 pub(crate) struct Leader {
     /// The progress of every member of the configuration, including this one while it is a member.
     pub(crate) progress: BTreeMap<MemberId, Progress>,

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use crate::doubt::INQUIRY;
 use crate::error::{DropReason, ProposeError, Refused};
 use crate::message::CAMPAIGN_TRANSFER;
 use crate::read::ReadRequest;
@@ -28,8 +29,13 @@ impl Raft {
     /// See [`Refused`]; the caller drops the message (and may count it).
     pub fn step(&mut self, message: Message) -> Result<(), Refused> {
         self.validate(&message)?;
-        self.contradicts(&message).map_err(Refused::Contradiction)?;
+        if self.lacks_vote() {
+            self.step_without_vote(&message);
+            return Ok(());
+        }
+
         self.inquire(&message);
+        self.contradicts(&message).map_err(Refused::Contradiction)?;
         match self.check_term(&message) {
             Verdict::Done => Ok(()),
             Verdict::Handle => self.handle(message),
@@ -90,6 +96,10 @@ impl Raft {
         }
         match message.kind {
             // Pre-vote requests and grants carry a future term, which must not be adopted.
+            PreVote if message.context == INQUIRY && message.term.previous() > self.term => {
+                // A member in doubt needs reports from its own term. One without a configuration takes no responses.
+                self.become_follower(message.term.previous(), MemberId::NONE);
+            }
             PreVote => {}
             PreVoteResp if !message.reject => {}
             App | Heartbeat | Snap => self.become_follower(message.term, message.from),
@@ -185,6 +195,7 @@ impl Raft {
                 // Another member's proposal stays unbound: that member does not rely on a binding.
                 if from == MemberId::NONE {
                     message.log_term = self.binding_term().unwrap_or_default();
+                    self.note_own_proposal(&message.entries[0]);
                 }
                 self.send(message);
                 Ok(())

@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 use crate::{Entry, Index, Term};
 
 /// The in-memory entries. See the module documentation.
-#[derive(Clone, Debug)]
+#[derive(Clone, Hash, Debug)]
 pub(crate) struct Tail {
     /// Position (and term) just before the first entry.
     before: (Index, Term),

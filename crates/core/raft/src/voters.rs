@@ -115,7 +115,7 @@ impl std::fmt::Display for ChangeError {
 impl std::error::Error for ChangeError {}
 
 /// A configuration. All lists are sorted and free of duplicates.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Voters {
     incoming: Vec<MemberId>,
     outgoing: Vec<MemberId>,

@@ -12,15 +12,25 @@
 //! identical entries. etcd achieves the same by dropping acknowledgements from before a term change.
 
 use std::collections::VecDeque;
+use std::hash::{Hash, Hasher};
 
 use crate::{AppendMark, HardState, Index, Message, Term};
 
 /// Output that is held until a write completes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Held {
     pub(crate) messages: Vec<Message>,
     /// This member's vote for itself in this term.
     pub(crate) own_vote: Option<Term>,
+}
+
+/// Omits repeated messages, of which a disk that hangs would collect any number. See `fingerprint`.
+impl Hash for Held {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        let first = self.messages.iter().enumerate().filter(|(at, message)| !self.messages[..*at].contains(message));
+        first.for_each(|(_, message)| message.hash(hasher));
+        self.own_vote.hash(hasher);
+    }
 }
 
 impl Held {
@@ -34,7 +44,7 @@ impl Held {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct InFlight {
     sequence: u64,
     /// The durable index after this write, excluding entries that later writes replace.
@@ -51,7 +61,7 @@ pub(crate) struct Done {
 }
 
 /// The writes in flight. See the module documentation.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Writes {
     in_flight: VecDeque<InFlight>,
     sequence: u64,
@@ -60,6 +70,14 @@ pub(crate) struct Writes {
     pub(crate) submitted: HardState,
     /// Output that is not attached to an append yet.
     pub(crate) held: Held,
+}
+
+/// Omits the sequence numbers, which only count the earlier writes. See `fingerprint`.
+impl Hash for Writes {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (self.submitted, &self.held, self.in_flight.len()).hash(hasher);
+        self.in_flight.iter().for_each(|write| (write.claim, write.must_sync, &write.held).hash(hasher));
+    }
 }
 
 impl Writes {

@@ -3,7 +3,7 @@
 //! ```text
 //!   backup (bbolt image) ──▶ status, usage, hash_kv
 //!                        ──▶ restore ──▶ data directory of a new cluster's member
-//!   data directories     ──▶ status, usage, hash_kv, defrag, freshest, dropped
+//!   data directories     ──▶ status, usage, hash_kv, defrag, freshest, dropped, accept_loss
 //!                        ──▶ export ──▶ data directory of etcd ──▶ dry_run of its import
 //!                        ──▶ salvage ──▶ backup
 //! ```
@@ -12,6 +12,7 @@
 //! after the [`LockTimeout`]. Error messages match etcd's where it has an equivalent. This crate must never print, parse a
 //! command line, or use the network except to resolve the host names of members.
 
+mod accept_loss;
 pub mod advice;
 pub mod bitnami;
 mod cluster;
@@ -37,6 +38,7 @@ mod status;
 pub mod stray;
 mod usage;
 
+pub use accept_loss::accept_loss;
 pub use defrag::{Usage, defrag};
 pub use dropped::dropped;
 pub use dry_run::{DryRun, Space, dry_run};

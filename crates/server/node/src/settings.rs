@@ -18,6 +18,8 @@ pub struct Settings {
     pub restore_token: String,
     /// `--name`
     pub name: String,
+    /// `--data-dir`, as an argument for a shell.
+    pub data_dir: String,
     /// The repairs of its data, and the possible losses.
     pub repairs: Arc<Repairs>,
     /// The latest measurement of the copies in its data directory.

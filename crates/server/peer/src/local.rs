@@ -37,6 +37,12 @@ pub trait Local: Send + Sync + 'static {
     fn receiving(&self) {}
     /// Reports that no lease request to member `id` gets a response. The report is repeated. Must not block.
     fn cannot_forward(&self, _id: MemberId) {}
+    /// Whether this member does not vote until it hears from voter `id`.
+    fn awaits(&self, _id: MemberId) -> bool {
+        false
+    }
+    /// Reports that the process at the URL of such a voter has lost its data. Must not block.
+    fn data_lost(&self, _id: MemberId) {}
     /// Reports the result of sending a snapshot. Must not block.
     fn snapshot_sent(&self, id: MemberId, outcome: SnapshotOutcome);
     /// The peer `by` reports that this member was removed.

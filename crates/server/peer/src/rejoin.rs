@@ -35,10 +35,21 @@ pub(super) async fn handle(transport: &Transport, body: &[u8]) -> Reply {
     match serde_json::from_slice(body) {
         Ok(Body { cluster_id, peer_urls, old, stored, token }) if cluster_id == transport.identity.cluster_id => {
             let request = Request { peer_urls, old: old.map(MemberId), stored: stored.map(MemberId) };
+            report_lost_voter(transport, &request, token.as_deref()).await;
             reply::json(to_json(&decide(transport, request, token).await.map(|id| id.0)))
         }
         Ok(_) => text(StatusCode::PRECONDITION_FAILED, "the request is for another cluster"),
         Err(error) => text(StatusCode::BAD_REQUEST, &format!("invalid request to rejoin: {error}")),
+    }
+}
+
+/// The requester waits for a leader, so this member must not wait for the voter that the requester has been.
+async fn report_lost_voter(transport: &Transport, request: &Request, token: Option<&str>) {
+    if let Some((id, token)) = request.old.filter(|id| transport.local.awaits(*id)).zip(token)
+        && let Some(remote) = transport.member(id)
+        && proof::locate(transport, &remote, token).await.is_ok()
+    {
+        transport.local.data_lost(id);
     }
 }
 

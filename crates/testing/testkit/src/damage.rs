@@ -35,6 +35,15 @@ pub fn used_bytes(file: &Path) -> u64 {
     bytes[..bytes.len() - unused].iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)
 }
 
+/// The end of the header of a segment, and of each of its complete frames.
+pub fn frame_ends(bytes: &[u8]) -> impl Iterator<Item = usize> {
+    let next = |end: &usize| {
+        let header: &[u8; 8] = bytes.get(*end..)?.first_chunk().filter(|header| header[0] != 0)?;
+        Some(end + 24 + u32::from_le_bytes(*header.last_chunk()?) as usize)
+    };
+    std::iter::successors(Some(32), next).take_while(|end| *end <= bytes.len())
+}
+
 /// The segment and the offset of the first occurrence of `bytes` in a log.
 pub fn find(data_dir: &Path, log: Log, bytes: &[u8]) -> (PathBuf, u64) {
     let search = |file: PathBuf| {

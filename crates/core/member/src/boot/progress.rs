@@ -10,16 +10,14 @@ use super::open_error::OpenError;
 use super::repair::stop;
 use crate::Fault;
 use crate::dirs::{LOG, PROGRESS, STOPPED, STORE};
-use crate::files::{self, at};
+use crate::files;
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Log, Recovered};
-use bytes::Buf;
-use disk::{Disk, OpenMode};
+use disk::Disk;
 use store::{Roster, Store, View};
 
 const ONLY_VOTER: u64 = 1;
 const UNSYNCED: u64 = 2;
-const FIELDS_BYTES: usize = 40;
 
 /// The contents of the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,35 +46,16 @@ impl Progress {
     pub fn write(&self, disk: &dyn Disk) -> Result<(), Fault> {
         let Progress { identity, applied: (index, term), is_only_voter, is_synced } = *self;
         let flags = if is_only_voter { ONLY_VOTER } else { 0 } | if is_synced { 0 } else { UNSYNCED };
-        let mut bytes =
-            [identity.member_id.0, identity.cluster_id, index.0, term.0, flags].map(u64::to_le_bytes).concat();
-        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
-        if !files::exists(disk, PROGRESS)? {
-            return files::write(disk, PROGRESS, &bytes);
-        }
-        let file = disk.open(PROGRESS, OpenMode::ReadWrite).map_err(at(PROGRESS))?;
-        file.write_at(0, &[&bytes]).and_then(|()| file.sync()).map_err(at(PROGRESS))
+        files::write_record(disk, PROGRESS, &[identity.member_id.0, identity.cluster_id, index.0, term.0, flags])
     }
 
     /// The record, if it exists and is intact.
     pub(crate) fn read(disk: &dyn Disk) -> Result<Option<Progress>, Fault> {
-        if !files::exists(disk, PROGRESS)? {
-            return Ok(None);
-        }
-        let mut bytes = match files::read(disk, PROGRESS) {
-            // A bad sector here says nothing about the logs.
-            Err(Fault::File { source, .. }) if disk::is_unreadable(&source) => return Ok(None),
-            read => read?,
-        };
-        let is_intact = |(fields, sum): (&[u8], &[u8])| sum.starts_with(&crc32c::crc32c(fields).to_le_bytes());
-        Ok(bytes.split_at_checked(FIELDS_BYTES).is_some_and(is_intact).then(|| {
-            let [member_id, cluster_id, index, term, flags] = std::array::from_fn(|_| bytes.get_u64_le());
-            Progress {
-                identity: Identity { member_id: MemberId(member_id), cluster_id },
-                applied: (Index(index), Term(term)),
-                is_only_voter: flags & ONLY_VOTER != 0,
-                is_synced: flags & UNSYNCED == 0,
-            }
+        Ok(files::read_record(disk, PROGRESS)?.map(|[member_id, cluster_id, index, term, flags]| Progress {
+            identity: Identity { member_id: MemberId(member_id), cluster_id },
+            applied: (Index(index), Term(term)),
+            is_only_voter: flags & ONLY_VOTER != 0,
+            is_synced: flags & UNSYNCED == 0,
         }))
     }
 

@@ -10,9 +10,9 @@
 use super::open_error::OpenError;
 use super::progress::Progress;
 use super::repair::stop;
-use crate::dirs::{LOG, POSSIBLE_LOSS, PROGRESS, TAIL_IN_DOUBT};
+use crate::dirs::{LOG, LOSS_ACCEPTED, POSSIBLE_LOSS, PROGRESS, TAIL_IN_DOUBT, VOTE};
 use crate::ids::{Index, MemberId, Term};
-use crate::log::{self, Log, Recovered, Unopened};
+use crate::log::{self, Log, Recovered, Unopened, VoteRecord};
 use crate::{Fault, files};
 use disk::Disk;
 use raft::Doubt;
@@ -22,6 +22,8 @@ use std::time::Duration;
 pub(super) struct Unsettled {
     /// An entry that is known to be committed, or zeros.
     pub committed: (Index, Term),
+    /// Whether a term or a vote may be lost too.
+    pub lacks_vote: bool,
     /// How long earlier runs have waited.
     pub waited: Duration,
 }
@@ -44,6 +46,7 @@ pub(super) struct Tail {
     /// Whether the file ends with its last record, and no orderly stop explains that.
     is_flush: bool,
     is_only_voter: bool,
+    vote: VoteRecord,
     /// An applied entry that the log lacks.
     missing: Option<(Index, Term)>,
     /// A description of that loss.
@@ -60,11 +63,13 @@ impl Tail {
         }
 
         let stop = stop::of(disk, recovered)?;
-        let is_torn = stop.map_or(recovered.torn_tail.is_some(), |stop| recovered.end().0 < stop.applied.0);
+        let has_trace = recovered.torn_tail.is_some() || log.vote == VoteRecord::Ahead;
+        let is_torn = stop.map_or(has_trace, |stop| recovered.end().0 < stop.applied.0);
         Ok(Tail {
             is_suspect: is_torn || record.is_some(),
             is_flush: stop.is_none() && log.is_flush(),
             is_only_voter: is_only_voter || is_forced,
+            vote: log.vote,
             missing: record.map(|record| record.applied),
             loss,
         })
@@ -81,17 +86,26 @@ impl Tail {
     }
 
     /// Returns the doubt, if the member must wait for its peers.
-    pub fn after_resume(&self, disk: &dyn Disk, log: &Log) -> Result<Option<Unsettled>, Fault> {
+    pub fn after_resume(&self, disk: &dyn Disk, log: &mut Log) -> Result<Option<Unsettled>, Fault> {
         mark_if_cut(disk, log, self.is_flush)?;
-        if !files::exists(disk, TAIL_IN_DOUBT)? {
-            return Ok(None);
-        }
-        if self.is_only_voter {
-            return conclude(disk, Doubt::Abandoned(Index(0))).map(|()| None);
+        if self.is_only_voter && is_in_doubt(disk)? {
+            conclude(disk, Doubt::Abandoned(Index(0)))?;
         }
 
-        let waited = numbers(disk, TAIL_IN_DOUBT).first().copied().unwrap_or(0);
-        Ok(Some(Unsettled { committed: self.missing.unwrap_or_default(), waited: Duration::from_secs(waited) }))
+        let (is_in_doubt, lacks_vote) = (is_in_doubt(disk)?, self.vote == VoteRecord::Unknown);
+        match self.vote {
+            // A record of what is left of the log would make the next start trust it. Such a member appends nothing until
+            // it knows its term again.
+            VoteRecord::Unknown if is_in_doubt => files::remove(disk, VOTE)?,
+            VoteRecord::Unknown => log.record_vote()?,
+            VoteRecord::Ahead => log.restore_vote()?,
+            VoteRecord::Equal => {}
+        }
+
+        Ok(is_in_doubt.then(|| {
+            let waited = Duration::from_secs(numbers(disk, TAIL_IN_DOUBT).first().copied().unwrap_or(0));
+            Unsettled { committed: self.missing.unwrap_or_default(), lacks_vote, waited }
+        }))
     }
 }
 
@@ -134,6 +148,8 @@ pub(super) fn mark_if_cut(disk: &dyn Disk, log: &Log, was_flush: bool) -> Result
 
 pub(super) fn mark(disk: &dyn Disk) -> Result<(), Fault> {
     if !files::exists(disk, TAIL_IN_DOUBT)? {
+        // That decision was about an earlier doubt.
+        files::remove(disk, LOSS_ACCEPTED)?;
         return files::write(disk, TAIL_IN_DOUBT, b"");
     }
     // The process may have exited before the marker was durable.
@@ -184,6 +200,23 @@ pub fn is_in_doubt(disk: &dyn Disk) -> Result<bool, Fault> {
     files::exists(disk, TAIL_IN_DOUBT)
 }
 
+/// Lets a member in doubt continue without the voters that are down. The member may be running. Returns false, and
+/// changes nothing, if there is no doubt.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn accept_loss(disk: &dyn Disk) -> Result<bool, Fault> {
+    Ok(is_in_doubt(disk)? && files::create_marker(disk, LOSS_ACCEPTED).map(|()| true)?)
+}
+
+/// Whether [`accept_loss`] was called for the current doubt.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn is_loss_accepted(disk: &dyn Disk) -> Result<bool, Fault> {
+    files::exists(disk, LOSS_ACCEPTED)
+}
+
 /// Removes the marker of a possible loss, because all voters were checked.
 ///
 /// # Errors
@@ -210,17 +243,17 @@ fn numbers(disk: &dyn Disk, path: &str) -> Vec<u64> {
 /// If a disk operation fails. The call can be repeated.
 pub fn conclude(disk: &dyn Disk, doubt: Doubt) -> Result<(), Fault> {
     match doubt {
-        Doubt::Waiting => Ok(()),
-        Doubt::Settled => files::remove(disk, TAIL_IN_DOUBT),
+        Doubt::Waiting => return Ok(()),
+        Doubt::Settled => files::remove(disk, TAIL_IN_DOUBT)?,
         Doubt::Abandoned(_) => {
             // The log will continue without the recorded entry.
             files::remove(disk, PROGRESS)?;
-            match files::exists(disk, TAIL_IN_DOUBT)? {
-                true => files::rename(disk, TAIL_IN_DOUBT, POSSIBLE_LOSS),
-                false => Ok(()),
+            if is_in_doubt(disk)? {
+                files::rename(disk, TAIL_IN_DOUBT, POSSIBLE_LOSS)?;
             }
         }
     }
+    files::remove(disk, LOSS_ACCEPTED)
 }
 
 /// A description of the evidence that `log`, of a stopped member, has lost its end.
@@ -239,5 +272,5 @@ pub(crate) fn is_unsettled(disk: &dyn Disk) -> Result<bool, Fault> {
 
 /// Removes what describes a log that is gone.
 pub(crate) fn forget(disk: &dyn Disk) -> Result<(), Fault> {
-    [PROGRESS, TAIL_IN_DOUBT, POSSIBLE_LOSS].iter().try_for_each(|path| files::remove(disk, path))
+    [PROGRESS, VOTE, TAIL_IN_DOUBT, LOSS_ACCEPTED, POSSIBLE_LOSS].iter().try_for_each(|path| files::remove(disk, path))
 }

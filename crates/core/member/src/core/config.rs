@@ -27,6 +27,7 @@ pub struct Config {
     /// voters.
     pub checks_changes: bool,
     /// `--torn-tail-timeout`: how long a member whose log may have lost its end delays an election.
+    /// [`Duration::MAX`] is no limit.
     pub torn_tail_timeout: Duration,
     /// Limits on batches and queues.
     pub bounds: Bounds,
@@ -69,7 +70,7 @@ impl Config {
             hold_ticks: (timing.request_timeout.as_millis() as u32).div_ceil(tick_ms),
             backlog_bytes_max: limits::APPLY_BACKLOG_BYTES_MAX,
             checks_changes: true,
-            torn_tail_timeout: Duration::from_secs(30),
+            torn_tail_timeout: Duration::MAX,
             bounds: Bounds::default(),
             incarnation,
         }

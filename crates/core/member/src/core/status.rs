@@ -58,6 +58,8 @@ pub struct Status {
     pub doubt: raft::Doubt,
     /// How long that wait has lasted.
     pub doubt_time: DoubtTime,
+    /// The voters that it needs.
+    pub awaited_voters: Vec<MemberId>,
 }
 
 /// The two parts of `--torn-tail-timeout`.
@@ -65,8 +67,8 @@ pub struct Status {
 pub struct DoubtTime {
     /// In this run and in earlier ones.
     pub waited_seconds: u64,
-    /// Until the member continues without the other voters.
-    pub seconds_left: u64,
+    /// Until the member continues without the other voters. `None` if it never does.
+    pub seconds_left: Option<u64>,
 }
 
 impl Status {

@@ -3,6 +3,7 @@
 use super::frame::{self, Identity, Record};
 use super::segment::{Segment, path_of};
 use super::terms::Terms;
+use super::vote::{self, VoteRecord};
 use crate::Fault;
 use crate::ids::{Index, Term};
 use disk::{Disk, Ending, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, Tail};
@@ -13,7 +14,7 @@ use raft::{Entry, HardState};
 pub struct Recovered {
     /// The member that wrote the log.
     pub identity: Identity,
-    /// The last hard state.
+    /// The last hard state. Its term and vote may be those of their second record.
     pub hard_state: HardState,
     /// The position before the first of `entries`: index and term.
     pub base: (Index, Term),
@@ -63,6 +64,7 @@ pub(super) fn identity(disk: &dyn Disk, dir: &str) -> Result<Option<Identity>, F
 /// A log that was read and not changed, with the state that is needed to append to it.
 pub(crate) struct Unopened {
     pub recovered: Recovered,
+    pub vote: VoteRecord,
     pub(super) segments: Vec<Segment>,
     pub(super) terms: Terms,
     pub(super) tail: Tail,
@@ -111,6 +113,7 @@ pub(super) fn read(disk: &dyn Disk, dir: &str) -> Result<Unopened, Fault> {
     };
     let file_bytes = disk.open(&path, OpenMode::Read).and_then(|file| file.len());
     let file_bytes = file_bytes.map_err(|source| Fault::Log { path: path.clone(), source })?;
+    let vote = vote::recover(disk, identity, &mut replay.hard_state)?;
     let recovered = Recovered {
         identity,
         hard_state: replay.hard_state,
@@ -118,7 +121,7 @@ pub(super) fn read(disk: &dyn Disk, dir: &str) -> Result<Unopened, Fault> {
         entries: replay.entries,
         torn_tail: end.cut.map(|offset| (path, offset)),
     };
-    Ok(Unopened { recovered, segments, terms, tail: end.tail, file_bytes })
+    Ok(Unopened { recovered, vote, segments, terms, tail: end.tail, file_bytes })
 }
 
 /// Where a segment ended.

@@ -28,8 +28,12 @@ pub enum Wait {
     Answers(Vec<String>),
     /// Its write-ahead log may have lost its end, and it has not heard all voters.
     Voters {
-        /// The rest of `--torn-tail-timeout`.
-        seconds_left: u64,
+        /// The names of those that it needs.
+        names: Vec<String>,
+        /// Its data directory, as an argument for a shell.
+        data_dir: String,
+        /// The rest of `--torn-tail-timeout`, if that is set.
+        seconds_left: Option<u64>,
     },
 }
 
@@ -79,10 +83,20 @@ impl Wait {
                  --begin-anew and without --strict-first-start. docs/reference/errors.md has the other cases",
                 names.join(", ")
             ),
-            Wait::Voters { seconds_left } => format!(
-                "start the members that are down. Otherwise this member continues without them in {seconds_left} s \
-                 (--torn-tail-timeout, counted while a majority runs), and reports a possible loss"
-            ),
+            Wait::Voters { names, data_dir, seconds_left } => {
+                let limit = seconds_left.map_or_else(String::new, |seconds| {
+                    format!(
+                        ". Otherwise this member continues without them in {seconds} s (--torn-tail-timeout, counted \
+                         while a majority runs)"
+                    )
+                });
+                format!(
+                    "start {} with the data that they have. If that is impossible, accept that the last \
+                     acknowledged writes may be lost: run `etcdutl accept-loss --data-dir {data_dir}` on this member's \
+                     host or in its pod{limit}",
+                    names.join(", ")
+                )
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::cluster::*;
 use raft::*;
 
-const WAIT: u32 = 300;
+const WITHOUT_VOTE: TornTail = TornTail { committed: (Index(0), Term(0)), lacks_vote: true, ticks: None };
 
 /// Members 1 and 2 have committed "kept" while 3 lagged. All have restarted, and 2 has lost that entry. Returns its
 /// index and term.
@@ -25,10 +25,11 @@ fn after_damage(pre_vote: bool) -> (Cluster, (Index, Term)) {
 fn a_member_in_doubt_waits_for_the_one_that_has_its_lost_entry() {
     for pre_vote in [true, false] {
         let (mut cluster, _) = after_damage(pre_vote);
-        cluster.on(2, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
+        cluster.on(2, |raft| raft.doubt_tail(TornTail::default()));
         cluster.isolate(1);
-        cluster.run(100);
+        cluster.run(1000);
         assert_eq!(cluster.leader(), None);
+        assert_eq!(cluster.member(2).raft.awaited_voters(), [MemberId(1)]);
         cluster.heal();
         cluster.run(100);
         assert_eq!(cluster.leader(), Some(1));
@@ -44,7 +45,7 @@ fn the_wait_counts_from_the_first_answer_and_ends_with_a_report() {
         // The harness forbids a leader without a committed entry.
         cluster.committed.remove(&lost);
         cluster.members.remove(&1);
-        cluster.on(2, |raft| raft.doubt_tail((Index(0), Term(0)), wait));
+        cluster.on(2, |raft| raft.doubt_tail(TornTail { ticks: Some(wait), ..TornTail::default() }));
         cluster.isolate(2);
         cluster.run(100);
         cluster.heal();
@@ -61,7 +62,7 @@ fn the_wait_does_not_run_out_while_no_quorum_runs() {
     let mut cluster = Cluster::new(5);
     cluster.elect(1);
     (1..=5).for_each(|id| cluster.crash(id, 0, Index(0)));
-    cluster.on(1, |raft| raft.doubt_tail((Index(0), Term(0)), 50));
+    cluster.on(1, |raft| raft.doubt_tail(TornTail { ticks: Some(50), ..TornTail::default() }));
     (3..=5).for_each(|id| cluster.isolate(id));
     cluster.run(200);
     assert_eq!(cluster.member(1).raft.doubt(), Doubt::Waiting);
@@ -81,7 +82,7 @@ fn any_members_may_be_torn_without_a_delay_if_all_return() {
             for id in 1..=size {
                 cluster.crash(id, 0, Index(0));
                 if torn >> (id - 1) & 1 == 1 {
-                    cluster.on(id, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
+                    cluster.on(id, |raft| raft.doubt_tail(TornTail::default()));
                 }
             }
             let term = cluster.status(1).term;
@@ -97,17 +98,63 @@ fn any_members_may_be_torn_without_a_delay_if_all_return() {
 }
 
 #[test]
-fn an_idle_leader_settles_the_doubt_of_a_voter_or_learner() {
+fn a_leader_settles_the_doubt_of_a_voter_or_learner_by_committing_its_proposal() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.add_empty(4);
     cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, MemberId(4)));
     cluster.run(3);
-    for id in [2, 4] {
+    let term = cluster.status(1).term;
+
+    for (id, torn) in [(2, TornTail::default()), (4, TornTail::default()), (3, WITHOUT_VOTE)] {
         cluster.crash(id, 0, Index(0));
-        cluster.on(id, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
+        cluster.on(id, |raft| raft.doubt_tail(torn));
+        cluster.propose(1, &format!("of another member, {id}")).unwrap();
+        cluster.run(5);
+        assert_eq!(cluster.member(id).raft.doubt(), Doubt::Waiting, "the leader may count a lost acknowledgement");
+
+        cluster.propose(id, &format!("own, {id}")).unwrap();
         cluster.run(2);
-        assert_eq!((cluster.member(id).raft.doubt(), cluster.leader()), (Doubt::Settled, Some(1)));
+        assert_eq!(cluster.member(id).raft.doubt(), Doubt::Settled);
+        assert_eq!((cluster.leader(), cluster.status(1).term), (Some(1), term));
+    }
+}
+
+#[test]
+fn a_member_that_has_lost_what_its_leader_counts_on_gets_it_back_in_the_next_term() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.isolate(3);
+    let before = cluster.member(2).disk.clone();
+    cluster.propose(1, "kept").unwrap();
+    cluster.settle();
+
+    cluster.member(2).disk = before;
+    cluster.crash(2, 0, Index(0));
+    cluster.on(2, |raft| raft.doubt_tail(TornTail::default()));
+    cluster.run(60);
+
+    assert_eq!((cluster.leader(), cluster.member(2).raft.doubt()), (Some(1), Doubt::Settled));
+    assert_eq!(cluster.commands(2), ["kept"]);
+}
+
+#[test]
+fn an_operator_or_a_voter_without_data_ends_the_wait_with_a_report() {
+    let ends: [fn(&mut Raft); 2] = [Raft::accept_loss, |raft| raft.excuse_voter(MemberId(1))];
+    for (end, torn) in ends.into_iter().flat_map(|end| [(end, TornTail::default()), (end, WITHOUT_VOTE)]) {
+        let (mut cluster, (lost, _)) = after_damage(true);
+        cluster.committed.remove(&lost);
+        cluster.members.remove(&1);
+        cluster.on(2, |raft| raft.doubt_tail(torn));
+        cluster.on(2, |raft| raft.excuse_voter(MemberId(9)));
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+
+        cluster.on(2, end);
+        cluster.run(100);
+        assert!(cluster.leader().is_some());
+        assert_eq!(cluster.member(2).raft.doubt(), Doubt::Abandoned(lost - 1));
+        assert_eq!(cluster.member(2).raft.awaited_voters(), []);
     }
 }
 
@@ -119,7 +166,7 @@ fn an_entry_that_every_voter_has_lost_is_reported_at_once() {
         let Status { last, term, .. } = cluster.status(2);
         (1..=3).for_each(|id| cluster.crash(id, 0, Index(0)));
         for id in if others_elect { 2..=2 } else { 1..=3 } {
-            cluster.on(id, |raft| raft.doubt_tail((last + 5, term), WAIT));
+            cluster.on(id, |raft| raft.doubt_tail(TornTail { committed: (last + 5, term), ..TornTail::default() }));
         }
         cluster.run(40);
         assert!(cluster.leader().is_some());
@@ -128,16 +175,35 @@ fn an_entry_that_every_voter_has_lost_is_reported_at_once() {
 }
 
 #[test]
-fn a_member_in_doubt_does_not_repeat_a_vote_that_it_may_have_lost() {
+fn a_member_without_its_vote_follows_nobody_until_it_knows_the_term_of_every_voter() {
     let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
-    raft.doubt_tail((Index(0), Term(0)), WAIT);
+    raft.doubt_tail(WITHOUT_VOTE);
+    let mut answers = |kind, from, term| {
+        let reject = kind == MessageKind::PreVoteResp;
+        raft.step(Message { index: Index(9), log_term: Term(4), reject, ..message(kind, from, 1, term) }).unwrap();
+        take_all(&mut raft).iter().any(|response| !response.reject)
+    };
+
+    assert!(!answers(MessageKind::PreVoteResp, 2, 2));
+    assert!(!answers(MessageKind::Heartbeat, 2, 2), "it may have helped to replace this leader");
+    assert!(!answers(MessageKind::PreVoteResp, 3, 3));
+    assert!(!answers(MessageKind::Vote, 2, 3), "it may have voted for member 3 in this term");
+    assert!(answers(MessageKind::Vote, 2, 5));
+}
+
+#[test]
+fn a_voter_that_may_still_receive_an_entry_of_the_term_in_doubt_has_not_been_heard() {
+    let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
+    raft.doubt_tail(TornTail::default());
     let mut is_granted = |kind, from, term| {
         raft.step(Message { index: Index(1), log_term: Term(1), ..message(kind, from, 1, term) }).unwrap();
         take_all(&mut raft).iter().any(|response| !response.reject)
     };
-    assert!(!is_granted(MessageKind::PreVote, 2, 3));
-    assert!(!is_granted(MessageKind::Vote, 3, 2), "member 2 may have led this term");
-    assert!(is_granted(MessageKind::Vote, 3, 3));
+
+    assert!(!is_granted(MessageKind::PreVote, 2, 2));
+    assert!(!is_granted(MessageKind::Vote, 3, 2), "member 2 was still in term 1");
+    assert!(is_granted(MessageKind::PreVote, 2, 3));
+    assert!(is_granted(MessageKind::Vote, 3, 2));
 }
 
 /// Member 1 has led and stepped down, because the last member is dead, and member 2 was down. That one returns in
@@ -156,7 +222,7 @@ fn after_power_loss_of_follower(size: u64, before_return: impl FnOnce(&mut Clust
     before_return(&mut cluster);
 
     cluster.crash(2, 0, Index(0));
-    cluster.on(2, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
+    cluster.on(2, |raft| raft.doubt_tail(TornTail::default()));
     cluster.heal();
     (size / 2 + 2..=size).for_each(|id| cluster.isolate(id));
     cluster
@@ -170,7 +236,7 @@ fn the_last_leader_is_elected_at_once_if_it_has_run_all_along() {
 
         cluster.run(60);
         assert!(cluster.leader().is_some(), "{size} members");
-        assert!(cluster.status(1).term.0 > led.0 + 1_000_000, "member 2 may have voted in any term that follows");
+        assert!(cluster.status(1).term <= led.next().next(), "no terms are skipped");
         assert_eq!(cluster.member(2).raft.doubt(), Doubt::Settled);
         assert_eq!(cluster.commands(2), ["kept", "unacknowledged"]);
     }
@@ -180,12 +246,8 @@ fn the_last_leader_is_elected_at_once_if_it_has_run_all_along() {
 fn the_last_leader_proves_nothing_after_its_restart_or_a_later_term() {
     let restart: fn(&mut Cluster) = |cluster| cluster.crash(1, 0, Index(0));
     let later_term_of_2: fn(&mut Cluster) = |cluster| cluster.member(2).disk.hard_state.term = Term(9);
-    let later_term_of_3: fn(&mut Cluster) = |cluster| {
-        cluster.member(3).disk.hard_state.term = Term(9);
-        cluster.crash(3, 0, Index(0));
-    };
 
-    for (size, change) in [(3, restart), (3, later_term_of_2), (5, later_term_of_3)] {
+    for (size, change) in [(3, restart), (3, later_term_of_2), (5, later_term_of_2)] {
         let mut cluster = after_power_loss_of_follower(size, change);
         cluster.run(100);
         assert_eq!((cluster.member(2).raft.doubt(), cluster.leader()), (Doubt::Waiting, None), "{size} members");

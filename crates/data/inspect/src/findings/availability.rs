@@ -61,9 +61,18 @@ pub(super) fn waits(cluster: &Cluster<'_>) -> Vec<Finding> {
     let waiting = cluster.observed().filter(|(_, it)| !it.waiting.is_empty() && it.awaited.is_empty());
     let of = |(member, it): (&MemberSurvey, &Observation)| {
         let summary = format!("{} does not vote yet", member.name);
-        let advice = "Wipe no member, because one that is down may have the last writes. Start them";
-        let (advice, command) = cluster.kind().start(advice, ", on their machines");
-        finding("waiting", Warning, summary, format!("it is {}", it.waiting), (&advice, &command))
+        let first = "Wipe no member, because one that is down may have the last writes. Start them";
+
+        // The text has the cause in its first sentence. Its command must not be wrapped with the rest.
+        let cause = it.waiting.split_once(". ").map_or(it.waiting.as_str(), |(cause, _)| cause);
+        let (advice, command) = match it.waiting.split_once('`').and_then(|(_, rest)| rest.rsplit_once('`')) {
+            Some((command, _)) => {
+                let last = "Only if that is impossible, accept that those writes may be lost";
+                (format!("{first}. {last}, on the host or in the pod of {}", member.name), command.to_owned())
+            }
+            None => cluster.kind().start(first, ", on their machines"),
+        };
+        finding("waiting", Warning, summary, format!("it is {cause}"), (&advice, &command))
     };
     waiting.map(of).collect()
 }

@@ -230,7 +230,7 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
         }
         Kind::Bool => scalar::boolean(text).map_or_else(|| flag.kind.parse(text), |value| Ok(Value::Bool(value))),
         Kind::Int | Kind::Uint | Kind::Uint32 => flag.kind.parse(&number()),
-        Kind::Duration | Kind::Period => match scalar::integer(text) {
+        Kind::Duration | Kind::Period | Kind::Timeout => match scalar::integer(text) {
             Some(nanoseconds) => i64::try_from(nanoseconds).map(Value::Duration).map_err(|_| Invalid::Range.into()),
             None => flag.kind.parse(text),
         },

@@ -97,6 +97,7 @@ fn takes(kind: Kind) -> &'static str {
         Kind::Int => " takes a whole number",
         Kind::Uint | Kind::Uint32 => " takes a whole number without a sign or unit",
         Kind::Period => " takes a time with its unit, such as 12h, 90d, 6mo or 1y",
+        Kind::Timeout => " takes a time with its unit, such as 30s or 1h30m, or the word never",
         Kind::Duration => " takes a time with its unit, such as 500ms, 10s or 1h30m",
         Kind::Urls | Kind::Origins => " takes URLs such as http://10.0.0.1:2379, with commas between them",
     }

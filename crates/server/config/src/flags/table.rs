@@ -3,7 +3,8 @@
 use super::value::{Kind, Value};
 use Group::{Auth, Clustering, Features, Logging, Member, Monitoring, Security, Tracing, Unsafe};
 use Kind::{
-    Arguments, Bool, Duration, Gates, Int, Level, List, OneOf, Origins, Period, SomeOf, Text, Uint, Uint32, Urls,
+    Arguments, Bool, Duration, Gates, Int, Level, List, OneOf, Origins, Period, SomeOf, Text, Timeout, Uint, Uint32,
+    Urls,
 };
 
 /// One flag.
@@ -388,7 +389,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "auto-rejoin-interval", Duration, "10s", "Minimum time between two replacements by --auto-rejoin."),
     works(Features, "strict-first-start", Bool, "false", "Begin a new cluster only when all initial members have answered that they have never run. Otherwise a majority is enough. A member that joins waits for all voters, unless one has known a leader since its start."),
     works(Features, "serve-grpc-without-quorum", Bool, "false", "Keep gRPC clients while this member has no quorum: answer all of them after a restart, and send none away when the leader is lost. Clients that have other endpoints may then fail or read old data."),
-    works(Features, "torn-tail-timeout", Duration, "30s", "How long a member whose last write was torn by a crash waits for its peers to show that no acknowledged write is lost."),
+    works(Features, "torn-tail-timeout", Timeout, "never", "When a member whose last write was torn by a crash stops waiting for the voters that are down. Acknowledged writes may then be lost. 0 means no wait."),
     works(Features, "removal-delay", Duration, "0s", "When this member is asked to remove itself, it first serves for this long while /readyz fails, so that load balancers drop it. The request needs a longer timeout."),
     works(Features, "archive-location", Text, "", "Back up continuously to this directory or bucket (s3://, gs:// or az://). One member at a time runs 'etcdctl archive run'; give all the same value."),
     works(Features, "archive-retain", Text, "", "How far back every state in --archive-location stays restorable, such as 30d, 6mo or forever (default: as recorded, or 7d for a new archive)."),

@@ -27,6 +27,8 @@ pub enum Kind {
     Duration,
     /// The same, or a period as `etcdutl cluster` reads it, such as `90d` or `1y6mo`.
     Period,
+    /// A Go duration, or `never` for the longest one.
+    Timeout,
     /// Comma-separated URLs, sorted and deduplicated. An empty string selects the default.
     Urls,
     /// Like [`Kind::Urls`]. `*` or an empty string allows all origins.
@@ -94,6 +96,8 @@ impl Kind {
                 _ => Err(Invalid::Range.into()),
             },
             Kind::Duration => Ok(Value::Duration(Duration::parse(text).map_err(|_| ValueError::Syntax)?.0)),
+            Kind::Timeout if text == "never" => Ok(Value::Duration(i64::MAX)),
+            Kind::Timeout => Kind::Duration.parse(text),
             Kind::Period => Kind::Duration.parse(text).or_else(|error| {
                 let period = period::parse(text).filter(|_| period::with_months(text).is_none()).ok_or(error)?;
                 Ok(Value::Duration(i64::try_from(period.as_nanos()).map_err(|_| Invalid::Range)?))

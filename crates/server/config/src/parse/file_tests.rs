@@ -477,7 +477,7 @@ fn sample(flag: &Flag) -> &'static str {
         (_, Kind::Bool) if flag.default == "true" => "false",
         (_, Kind::Bool) => "true",
         (_, Kind::Int | Kind::Uint | Kind::Uint32) => "7",
-        (_, Kind::Duration | Kind::Period) => "7s",
+        (_, Kind::Duration | Kind::Period | Kind::Timeout) => "7s",
         (_, Kind::Urls | Kind::Origins) => "http://127.0.0.1:7",
         (_, Kind::List | Kind::Arguments) => "a,b",
         (_, Kind::Level) => "warn",

@@ -92,7 +92,7 @@ impl Config {
             serve_grpc_without_quorum: values.boolean("serve-grpc-without-quorum"),
             removal_delay: non_negative(values, "removal-delay")?,
             strict_first_start: values.boolean("strict-first-start"),
-            torn_tail_timeout: non_negative(values, "torn-tail-timeout")?,
+            torn_tail_timeout: timeout(values, "torn-tail-timeout")?,
             archive_location: Some(values.text("archive-location")).filter(|location| !location.is_empty()),
             archive_exclusive: values.boolean("archive-exclusive"),
             initial_restore: restore::settings(values)?,
@@ -301,6 +301,11 @@ fn quota(given: i64) -> Option<u64> {
         0 => Some(QUOTA_BYTES_DEFAULT),
         _ => u64::try_from(given).ok(),
     }
+}
+
+/// `never` is [`Duration::MAX`].
+fn timeout(values: &Values, flag: &str) -> Result<Duration, String> {
+    if values.get(flag) == Value::Duration(i64::MAX) { Ok(Duration::MAX) } else { non_negative(values, flag) }
 }
 
 fn non_negative(values: &Values, flag: &str) -> Result<Duration, String> {

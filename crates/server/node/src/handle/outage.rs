@@ -35,8 +35,11 @@ impl Handle {
         }
 
         let status = self.status();
-        let is_in_doubt = status.doubt == raft::Doubt::Waiting && !status.has_live_leader();
-        is_in_doubt.then_some(Wait::Voters { seconds_left: status.doubt_time.seconds_left })
+        (!status.awaited_voters.is_empty() && !status.has_live_leader()).then(|| Wait::Voters {
+            names: status.awaited_voters.iter().map(|&id| self.name_of(id)).collect(),
+            data_dir: self.settings().data_dir.clone(),
+            seconds_left: status.doubt_time.seconds_left,
+        })
     }
 
     /// A member's name, or its id while it has none.

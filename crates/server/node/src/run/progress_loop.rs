@@ -4,13 +4,14 @@
 //! No request waits for this thread, and it touches no file while nothing changes.
 
 use super::fail::Fatal;
+use super::inbox::Inbox;
 use crate::repairs::Repairs;
 use arc_swap::ArcSwap;
 use disk::OsDisk;
 use member::Fault;
 use member::boot::progress::{self, Progress};
 use member::boot::tail::{self, Unchecked};
-use member::core::Status;
+use member::core::{Input, Status};
 use member::history::{Lineage, saved};
 use member::ids::Index;
 use member::log::{Identity, dropped};
@@ -31,6 +32,7 @@ pub struct Context {
     pub disk: OsDisk,
     pub view: Arc<ArcSwap<View>>,
     pub status: Arc<ArcSwap<Status>>,
+    pub inbox: Arc<Inbox>,
     pub fatal: Fatal,
     pub repairs: Arc<Repairs>,
     /// The applied index at the start.
@@ -93,13 +95,16 @@ impl Context {
         saved::update(&self.disk, &mut self.saved, self.view.load().lineage())
     }
 
-    /// Records how long the doubt has lasted, or how it has ended.
+    /// Passes on an operator's decision. Records how long the doubt has lasted, or how it has ended.
     fn record_doubt(&mut self) -> Result<(), Fault> {
         let status = self.status.load_full();
         let waited_seconds = status.doubt_time.waited_seconds;
 
         match status.doubt {
             Doubt::Waiting => {
+                if tail::is_loss_accepted(&self.disk)? {
+                    self.inbox.report(Input::AcceptLoss);
+                }
                 if waited_seconds > self.waited_seconds {
                     tail::record_wait(&self.disk, waited_seconds)?;
                     self.waited_seconds = waited_seconds;

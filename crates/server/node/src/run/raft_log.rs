@@ -34,10 +34,9 @@ impl RaftLogger {
 /// Logs the beginning or the end of a doubt about the end of the log.
 pub fn on_doubt(doubt: Doubt) {
     match doubt {
-        Doubt::Waiting => tracing::warn!(
-            "the write-ahead log may have lost its end; this member votes when it has heard all voters, or after \
-             --torn-tail-timeout"
-        ),
+        Doubt::Waiting => {
+            tracing::warn!("the write-ahead log may have lost its end; this member asks its peers before it votes");
+        }
         Doubt::Settled => tracing::info!("the write-ahead log has all committed entries"),
         Doubt::Abandoned(index) => tracing::error!(
             "after-index" = index.0,

@@ -161,6 +161,15 @@ impl Local for LocalMember {
         self.view().roster().removed().collect()
     }
 
+    fn awaits(&self, id: MemberId) -> bool {
+        self.status.load().awaited_voters.contains(&id)
+    }
+
+    fn data_lost(&self, id: MemberId) {
+        tracing::warn!("remote-peer-id" = id.hex(), "no longer waiting for a voter that has lost its data");
+        self.inbox.report(Input::DataLost(id));
+    }
+
     fn rejoin(&self, request: member::rejoin::Request) -> BoxFuture<Result<MemberId, RejoinError>> {
         let handle = self.handle.upgrade().map_err(|error| RejoinError::Failed(error.to_string()));
         Box::pin(async move { handle?.rejoin(request).await })

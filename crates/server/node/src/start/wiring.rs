@@ -241,6 +241,7 @@ impl Wiring {
             disk: self.disk.clone(),
             view: self.view.clone(),
             status: self.latest_status.clone(),
+            inbox: self.inbox.clone(),
             fatal: self.fatal.clone(),
             repairs: repairs.clone(),
             first_applied: self.view.load().applied(),

@@ -21,13 +21,19 @@ pub async fn report_awaited(handle: Handle) {
     let mut logged = None;
     loop {
         tokio::time::sleep(ANSWER_TIME).await;
-        let Some(wait) = handle.wait() else { return };
+        let wait = handle.wait();
+        let awaited = match &wait {
+            Some(Wait::Answers(names) | Wait::Voters { names, .. }) => Some(names.join(",")),
+            _ => None,
+        };
 
-        let awaited = if let Wait::Answers(names) = &wait { Some(names.join(",")) } else { None };
-        if logged.as_ref() != Some(&awaited) {
-            tracing::warn!(awaited, reason = wait.reason(), "{}", wait.subject());
+        match wait {
+            Some(wait) if logged != awaited => tracing::warn!(awaited, reason = wait.reason(), "{}", wait.subject()),
+            // A member in doubt may lose its leader, or have yet to learn who the voters are.
+            None if handle.status().doubt != raft::Doubt::Waiting || handle.is_stopping() => return,
+            _ => {}
         }
-        logged = Some(awaited);
+        logged = awaited;
     }
 }
 

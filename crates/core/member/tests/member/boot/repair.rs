@@ -422,8 +422,9 @@ fn foreign_files_and_newer_formats_are_not_damage() {
 
 #[test]
 fn a_member_is_set_aside_completely_or_not_at_all() {
-    let without_record = |files: Files| Files::from_iter(files.into_iter().filter(|it| !it.0.ends_with("/lineage")));
-    let files = PLAIN.files();
+    let is_record = |path: &str| path.ends_with("/lineage") || path == dirs::VOTE;
+    let without_record = |files: Files| Files::from_iter(files.into_iter().filter(|it| !is_record(&it.0)));
+    let (all, files) = (PLAIN.files(), without_record(PLAIN.files()));
     let check = |disk: &SimDisk, case: &str| {
         if boot::identity(disk).unwrap().is_some() {
             return assert!(without_record(read(disk, "member")) == files, "{case}");
@@ -431,5 +432,5 @@ fn a_member_is_set_aside_completely_or_not_at_all() {
         assert_eq!(try_open(disk, Start::Join).unwrap().store.applied(), (Index(0), Term(0)), "{case}");
         assert!(without_record(read(disk, "member/damaged")).values().eq(files.values()), "{case}");
     };
-    crash_everywhere(&files, |disk| repair::set_aside(disk).is_ok(), check);
+    crash_everywhere(&all, |disk| repair::set_aside(disk).is_ok(), check);
 }

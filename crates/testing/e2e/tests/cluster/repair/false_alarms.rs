@@ -1,22 +1,11 @@
 //! A protection causes no outage and no false alarm where nothing is lost.
 
-use super::support::{expect_refusal, expect_values, fill};
+use super::support::{IN_DOUBT, WAITING, expect_refusal, expect_values, fill, put, tear_unacknowledged_write};
 use crate::SHORT;
 use crate::records::mark;
-use proto::etcdserverpb::PutRequest;
 use rustix::io::Errno;
-use testkit::damage::{self, Log};
+use testkit::damage;
 use testkit::{Cluster, Member, command, http1, ours, until};
-
-/// A member that waited for this would fail the test.
-const LONG_WAIT: &str = "--torn-tail-timeout=1h";
-const IN_DOUBT: &str = "the write-ahead log may have lost its end";
-const WAITING: &str = "waiting for all voters";
-
-async fn put(member: &Member, key: &'static str) {
-    let put = PutRequest { key: key.into(), ..PutRequest::default() };
-    until("a put succeeds", async || member.client().put(put.clone()).await.ok()).await;
-}
 
 /// The report in one line, whatever the exit code is.
 fn doctor(member: &Member) -> String {
@@ -39,15 +28,9 @@ async fn await_metric(member: &Member, line: &str) {
     .await;
 }
 
-/// A later sector of an unsynced write has reached the disk without the first one.
-fn tear_unacknowledged_write(member: &Member) {
-    let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
-    damage::flip_bit(&file, damage::used_bytes(&file).next_multiple_of(512) + 1024);
-}
-
 #[tokio::test]
 async fn a_member_that_was_killed_with_a_full_disk_votes_at_once() {
-    let mut cluster = Cluster::plan("alarm-full", 3, &[&SHORT[..], &[LONG_WAIT]].concat());
+    let mut cluster = Cluster::plan("alarm-full", 3, &SHORT);
     let disk = cluster.members[1].slow_disk();
     cluster.start_all();
     fill(&cluster).await;
@@ -67,7 +50,7 @@ async fn a_member_that_was_killed_with_a_full_disk_votes_at_once() {
 
 #[tokio::test]
 async fn a_leader_that_has_run_all_along_proves_that_a_torn_write_was_not_lost() {
-    let mut cluster = Cluster::start("alarm-leader", 3, &[&SHORT[..], &[LONG_WAIT]].concat()).await;
+    let mut cluster = Cluster::start("alarm-leader", 3, &SHORT).await;
     fill(&cluster).await;
     cluster.make_leader(0).await;
     cluster.members[2].crash();
@@ -87,7 +70,7 @@ async fn a_leader_that_has_run_all_along_proves_that_a_torn_write_was_not_lost()
 
 #[tokio::test]
 async fn a_wait_for_all_voters_is_named_survives_restarts_and_leaves_no_warning() {
-    let mut cluster = Cluster::start("alarm-wait", 3, &[&SHORT[..], &[LONG_WAIT]].concat()).await;
+    let mut cluster = Cluster::start("alarm-wait", 3, &[&SHORT[..], &["--torn-tail-timeout=1h"]].concat()).await;
     fill(&cluster).await;
     cluster.kill_all_when_durable().await;
     tear_unacknowledged_write(&cluster.members[1]);

@@ -7,3 +7,5 @@ mod members;
 mod single;
 mod support;
 mod tails;
+mod votes;
+mod waits;

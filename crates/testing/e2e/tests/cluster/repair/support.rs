@@ -6,6 +6,9 @@ use testkit::damage::{self, Log};
 use testkit::{Cluster, Member, Stopped, command, ours, until};
 
 pub const KEYS: usize = 30;
+pub const IN_DOUBT: &str = "the write-ahead log may have lost its end";
+pub const WAITING: &str = "waiting for all voters, because the write-ahead log may have lost its end";
+pub const SETTLED: &str = "the write-ahead log has all committed entries";
 
 fn value(number: usize) -> String {
     format!("value {number:03};").repeat(100)
@@ -19,6 +22,23 @@ pub async fn fill(cluster: &Cluster) {
         client.put(put).await.expect("a put");
     }
     cluster.wait_until_durable().await;
+}
+
+pub async fn put(member: &Member, key: &'static str) {
+    let put = PutRequest { key: key.into(), ..PutRequest::default() };
+    until("a put succeeds", async || member.client().put(put.clone()).await.ok()).await;
+}
+
+/// Makes a linearizable read.
+pub async fn has_key(member: &Member, key: &'static str) -> bool {
+    let range = RangeRequest { key: key.into(), ..Default::default() };
+    until("a read succeeds", async || member.client().range(range.clone()).await.ok()).await.count == 1
+}
+
+/// A later sector of an unsynced write has reached the disk without the first one.
+pub fn tear_unacknowledged_write(member: &Member) {
+    let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
+    damage::flip_bit(&file, damage::used_bytes(&file).next_multiple_of(512) + 1024);
 }
 
 /// Flips a bit in the value of one key.

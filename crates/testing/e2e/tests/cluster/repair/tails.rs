@@ -1,18 +1,17 @@
 //! Logs that have lost their end in a way that looks like a crash.
 
-use super::support::{doctor, expect_refusal, expect_values, fill};
+use super::support::{SETTLED, doctor, expect_refusal, expect_values, fill, has_key, tear_unacknowledged_write};
 use crate::SHORT;
 use crate::records::{mark, records};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
-use testkit::damage::{self, Log};
+use testkit::damage::{self, Log, frame_ends};
 use testkit::manual::Page;
 use testkit::{Cluster, Member, command, http1, ours, until};
 
 const SYNCS: &str = "--unsafe-no-fsync=false";
 const LOST: &str = "this member has lost entries that it had applied";
 const KEPT: &str = "kept the entries that a leader has replaced";
-const SETTLED: &str = "the write-ahead log has all committed entries";
 
 /// All members have crashed after a write that member 2 has missed. A sector of that entry is zeros on member 1.
 async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
@@ -34,15 +33,8 @@ async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
     cluster
 }
 
-/// The end of the header of a segment, and of each of its complete frames.
-fn frame_ends(bytes: &[u8]) -> impl Iterator<Item = usize> {
-    let next = |end: &usize| Some(end + 24 + u32::from_le_bytes(*bytes.get(end + 4..)?.first_chunk()?) as usize);
-    std::iter::successors(Some(32), next).take_while(|end| *end <= bytes.len())
-}
-
 async fn has_last(member: &Member) -> bool {
-    let range = RangeRequest { key: "last".into(), ..Default::default() };
-    until("a read succeeds", async || member.client().range(range.clone()).await.ok()).await.count == 1
+    has_key(member, "last").await
 }
 
 #[tokio::test]
@@ -125,14 +117,10 @@ async fn a_member_that_returns_after_the_wait_keeps_the_last_copy() {
 
 #[tokio::test]
 async fn a_power_failure_that_tears_every_log_delays_nothing() {
-    let mut cluster = Cluster::start("tail-all", 3, &[&SHORT[..], &["--torn-tail-timeout=1h"]].concat()).await;
+    let mut cluster = Cluster::start("tail-all", 3, &SHORT).await;
     fill(&cluster).await;
     cluster.kill_all_when_durable().await;
-    for member in &cluster.members {
-        // A later sector of an unsynced write has reached the disk without the first one.
-        let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
-        damage::flip_bit(&file, damage::used_bytes(&file).next_multiple_of(512) + 1024);
-    }
+    cluster.members.iter().for_each(tear_unacknowledged_write);
     cluster.start_all();
     cluster.leader().await;
     for member in &mut cluster.members {

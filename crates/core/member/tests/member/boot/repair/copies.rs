@@ -57,7 +57,7 @@ fn repeated_repairs_keep_two_folders_and_give_them_up_for_space() {
         assert!(!repair::free_space(&disk, &other).unwrap(), "{other}");
     }
     assert!(repair::free_space(&disk, &lineage(PLAIN, APPLIED)).unwrap());
-    assert_eq!(disk.list("member").unwrap(), ["log", "store"]);
+    assert_eq!(disk.list("member").unwrap(), ["log", "store", "vote"]);
 }
 
 #[test]

@@ -46,6 +46,56 @@ fn a_doubt_survives_a_power_loss_at_any_step_of_a_start_or_repair() {
 }
 
 #[test]
+fn a_vote_that_only_its_second_record_has_is_kept_and_proves_a_loss() {
+    let disk = disk_with(&PLAIN.files(), 1);
+    drop(open(&disk));
+    let mut files = read(&disk, "member");
+
+    let hard_state = Some(HardState { term: HARD_STATE.term.next(), vote: MemberId(9), ..HARD_STATE });
+    let vote = Append {
+        mark: AppendMark::default(),
+        entries: vec![],
+        hard_state,
+        snapshot: None,
+        must_sync: true,
+        dropped: vec![],
+    };
+    open(&disk).log.append(&[vote]).unwrap();
+    let later = read(&disk, "member");
+
+    // The log ends cleanly before the vote.
+    let older = files.insert(dirs::VOTE.to_owned(), later[dirs::VOTE].clone()).unwrap();
+    let status = |files: &Files| {
+        let core = open(&disk_with(files, 1)).core;
+        (core.raft_status().term, core.raft_status().vote, core.status().doubt)
+    };
+    assert_eq!(status(&files), (HARD_STATE.term.next(), MemberId(9), Doubt::Waiting));
+
+    for record in [older, b"damaged".to_vec()] {
+        let mut files = later.clone();
+        files.insert(dirs::VOTE.to_owned(), record);
+        assert_eq!(status(&files), (HARD_STATE.term.next(), MemberId(9), Doubt::Settled));
+    }
+}
+
+#[test]
+fn an_accepted_loss_ends_no_later_doubt() {
+    let disk = disk_with(&PLAIN.files(), 1);
+    assert!(!tail::accept_loss(&disk).unwrap() && !tail::is_loss_accepted(&disk).unwrap());
+
+    // A crash has left the decision behind, after the end of its doubt.
+    let mut files = cut(PLAIN);
+    files.insert(dirs::LOSS_ACCEPTED.to_owned(), Vec::new());
+    let disk = disk_with(&files, 1);
+    assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
+    assert!(!tail::is_loss_accepted(&disk).unwrap());
+
+    assert!(tail::accept_loss(&disk).unwrap());
+    assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
+    assert!(tail::is_loss_accepted(&disk).unwrap(), "a restart keeps the decision");
+}
+
+#[test]
 fn a_salvage_reports_a_lost_end_after_a_start() {
     for history in [PLAIN, SOLE] {
         let disk = disk_with(&cut(history), 1);

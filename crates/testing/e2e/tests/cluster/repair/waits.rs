@@ -1,0 +1,89 @@
+//! A member in doubt waits for the voters that it needs, until a person decides otherwise.
+
+use super::support::{WAITING, expect_values, fill, put, tear_unacknowledged_write};
+use crate::SHORT;
+use std::process::{Command, Output};
+use testkit::{Cluster, Member, command, damage, http1, ours, until};
+
+const REPORT: &str = "acknowledged writes may be lost";
+
+/// All have crashed, and member 1 has a torn log. It waits for member 2, which is down.
+async fn waiting(title: &str, flags: &[&str]) -> (Cluster, String) {
+    let mut cluster = Cluster::start(title, 3, &[&SHORT[..], flags].concat()).await;
+    fill(&cluster).await;
+    cluster.kill_all_when_durable().await;
+
+    let member = &mut cluster.members[1];
+    let moved = member.data.with_file_name("it's $HOME");
+    std::fs::rename(&member.data, &moved).unwrap();
+    member.flags(&["--data-dir", moved.to_str().unwrap()]);
+    member.data = moved;
+    tear_unacknowledged_write(member);
+
+    (0..2).for_each(|number| cluster.members[number].start());
+    let line = cluster.members[1].logged("\"awaited\":\"m3\"").await;
+    let record: serde_json::Value = serde_json::from_str(&line).expect("a line of JSON");
+    assert_eq!(record["msg"], WAITING);
+    let reason = record["reason"].as_str().expect("a reason").to_owned();
+    (cluster, reason)
+}
+
+fn run_in_shell(line: &str) -> Output {
+    let programs = ours("etcdutl").parent().expect("a directory").to_owned();
+    command::run(Command::new("/bin/sh").args(["-c", line]).env("PATH", programs), b"")
+}
+
+async fn probe(member: &Member, path: &str) -> (u16, String) {
+    let response = until("the port opens", async || http1::try_get(member.client_port, path).await.ok()).await;
+    (response.status.as_u16(), response.text().to_owned())
+}
+
+#[tokio::test]
+async fn the_wait_names_the_voter_and_a_command_that_ends_it_once() {
+    let (mut cluster, reason) = waiting("wait-accepted", &[]).await;
+    let accept = reason.split('`').nth(1).expect("a command");
+    assert!(reason.starts_with("start m3 ") && !reason.contains("continues without"), "{reason}");
+
+    let member = &mut cluster.members[1];
+    let (status, text) = probe(member, "/readyz").await;
+    assert!(status == 503 && text.contains(&reason), "{text}");
+    assert_eq!(probe(member, "/livez").await.0, 200);
+    let arguments = ["--endpoints", &member.client_url(), "--command-timeout=40s", "doctor"];
+    let report = String::from_utf8(command::run(command::new(ours("etcdctl")).args(arguments), b"").stdout).unwrap();
+    assert!(report.lines().any(|line| line.trim_end().ends_with(accept)), "{report}");
+
+    assert!(run_in_shell(accept).status.success());
+    put(member, "later").await;
+    expect_values(member).await;
+    member.logged(REPORT).await;
+    until("the decision is used", async || (!member.data.join("member/loss-accepted").exists()).then_some(())).await;
+
+    for (line, cause) in [(accept, "does not wait"), ("etcdutl accept-loss --data-dir /", "is not a data directory")] {
+        let output = run_in_shell(line);
+        assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_loss_can_be_accepted_while_the_member_is_stopped() {
+    let (mut cluster, reason) = waiting("wait-stopped", &[]).await;
+    let member = &mut cluster.members[1];
+    member.terminate().await;
+
+    assert!(run_in_shell(reason.split('`').nth(1).expect("a command")).status.success());
+    member.start();
+    put(member, "later").await;
+    member.logged(REPORT).await;
+}
+
+#[tokio::test]
+async fn nobody_waits_for_a_voter_that_returns_without_data() {
+    let (mut cluster, _) = waiting("wait-wiped", &["--auto-rejoin"]).await;
+    damage::wipe(&cluster.members[2].data);
+    cluster.members[2].start();
+
+    put(&cluster.members[2], "later").await;
+    expect_values(&mut cluster.members[2]).await;
+    cluster.members[1].logged("no longer waiting for a voter that has lost its data").await;
+    cluster.members[1].logged(REPORT).await;
+}
