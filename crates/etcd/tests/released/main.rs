@@ -6,6 +6,9 @@
 //!
 //! `users-and-roles.tar.gz` was written by the first build with authentication (data format 1). Its single member added,
 //! changed and deleted users and roles. It was restarted, granted a role, wrote a key, and was killed.
+//!
+//! The other archives have a cluster of three, of which `m2` was killed. Each is named after the commit that wrote it, or
+//! after the file that its build has added.
 
 mod api;
 mod forwarding;
@@ -148,6 +151,33 @@ fn data_written_by_61a0fde_opens_without_loss() {
         assert_eq!(member.core.status().leader, leader, "they are a cluster again");
         expect_all(&member.store.view());
         assert_eq!(member.store.view().link(), members[0].store.view().link());
+    }
+}
+
+#[test]
+fn clusters_of_later_builds_open_without_loss_or_doubt() {
+    let clusters = [
+        ("a493e012", 65, 595_055_289),
+        ("72e1f2da", 43, 3_311_092_486),
+        ("f1e07505", 33, 1_745_741_124),
+        ("second-record-of-the-vote", 13, 2_755_860_130),
+    ];
+    for (name, revision, hash) in clusters {
+        let unpacked = Unpacked::new(&format!("{name}.tar.gz"));
+        let mut members = ["m1", "m2", "m3"].map(|member| unpacked.open(member));
+        assert!(members.iter().all(|member| member.core.status().doubt == raft::Doubt::Settled), "{name}");
+        assert!(unpacked.0.join("m2").join(boot::dirs::VOTE).exists(), "{name}");
+
+        settle(&mut members);
+        let ends = members.each_ref().map(|member| member.core.raft_status().last);
+        let latest = ends.iter().position(|end| Some(end) == ends.iter().max()).expect("there are members");
+        members[latest].core.step(Input::Campaign);
+        settle(&mut members);
+
+        for member in &members {
+            assert_eq!(member.core.status().leader, members[latest].identity.member_id, "{name}");
+            assert_eq!(member.store.view().hash_kv(revision).expect("every row can be read").hash, hash, "{name}");
+        }
     }
 }
 

@@ -59,6 +59,8 @@ tests! {
     fn the_directory_entry_of_a_segment_survives_power_loss() => unsynced_directory, 2;
     fn a_torn_tail_is_truncated_without_losing_acknowledged_writes() => torn_tail, 2;
     fn a_damaged_last_write_is_not_lost_to_a_member_that_lags() => damaged_last_write, 4;
+    fn a_vote_survives_the_loss_of_its_block() => forgotten_vote, 4;
+    fn lost_blocks_lose_no_acknowledged_write() => lost_blocks, 12;
     fn five_members_killed_at_once_lose_nothing() => all_killed, 2;
     fn a_lost_response_neither_loses_nor_repeats_a_write() => responses_lost, 2;
     fn requests_to_a_follower_take_effect_once_across_leader_failures() => repeated_leader_failures, 4;

@@ -20,7 +20,7 @@ pub enum Detector {
 }
 
 /// Each mutant, the run that must detect it, and the number of seeds that this may take.
-pub const ALL: [(Mutant, Detector, u64); 96] = [
+pub const ALL: [(Mutant, Detector, u64); 97] = [
     (Mutant::AcknowledgesBeforeWriting, Detector::World, 12),
     (Mutant::SkipsSync, Detector::World, 8),
     (Mutant::OmitsVotes, Detector::Scenario(scenario::power_loss_after_vote::run), 12),
@@ -117,6 +117,7 @@ pub const ALL: [(Mutant, Detector, u64); 96] = [
     (Mutant::RepairDropsEntries, Detector::Scenario(scenario::damaged_logs::run), 12),
     (Mutant::RetryRemovesSuccessor, Detector::Scenario(scenario::interrupted_rejoin::run), 2),
     (Mutant::TrustsTornTail, Detector::Scenario(scenario::damaged_last_write::run), 2),
+    (Mutant::ForgetsVote, Detector::Scenario(scenario::forgotten_vote::run), 2),
 ];
 
 /// The result of running a mutant. All but `Escaped` have the seed that panicked.

@@ -42,6 +42,7 @@ pub mod scenario;
 pub mod time;
 mod totals;
 pub mod trace;
+pub mod waits;
 pub mod world;
 
 pub use totals::Totals;

@@ -60,6 +60,7 @@ fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCod
         ["scenario", name, seed, mutant] => run_scenario(name, seed.parse().ok()?, Some(mutant)),
         ["mutants", seeds] => mutants(seeds.parse().ok()?, None),
         ["mutants", seeds, name] => mutants(seeds.parse().ok()?, Some(name)),
+        ["waits", seeds] => waits(seeds.parse().ok()?),
         ["history", requests] => history(requests.parse().ok()?),
         ["histories", ref rest @ ..] => histories_command::run(rest, from)?,
         ["matrix", seeds] => matrix(seeds.parse().ok()?, None),
@@ -68,11 +69,20 @@ fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCod
     })
 }
 
+/// Prints how many power losses beside a dead member end in a wait.
+fn waits(seeds: u64) -> ExitCode {
+    for (case, faults) in sim::waits::CASES {
+        let waits = (0..seeds).filter(|&seed| sim::waits::ends_in_wait(seed, faults)).count();
+        println!("{case}: {waits} of {seeds}");
+    }
+    ExitCode::SUCCESS
+}
+
 fn usage() -> ExitCode {
     eprintln!(
         "usage: sim replay SEED | sim seeds N [--from SEED] [--members 1..7] | sim minutes N [--from SEED] | \
          sim unlimited-faults N [--from SEED] | sim unlimited-faults replay SEED | sim scenario NAME SEED [MUTANT] | \
-         sim repairs N [--from SEED] | sim mutants N [NAME] | sim matrix N [NAME] | sim history N | \
+         sim repairs N [--from SEED] | sim mutants N [NAME] | sim matrix N [NAME] | sim history N | sim waits N | \
          sim histories orders DEPTH [SETTING] [MUTANT] | sim histories seeds|sizes N [--from SEED] [MUTANT] | \
          sim histories replay [sizes] SEED|CASE [MUTANT]"
     );

@@ -172,8 +172,6 @@ impl Member {
         core.raft.message_bytes_max = tuning.message_bytes.min(tuning.in_flight_bytes);
         core.raft.uncommitted_bytes_max = tuning.uncommitted_bytes;
         core.bounds = tuning.core;
-        // A voter may never return, and a run must recover within its usual time.
-        core.torn_tail_timeout = std::time::Duration::from_secs(6);
         core.bounds.retained_bytes = match tuning.mutant {
             Some(Mutant::RetainsNothing) => 0,
             Some(Mutant::RetainsWithoutLimit) => u64::MAX,

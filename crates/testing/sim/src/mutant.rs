@@ -199,4 +199,6 @@ pub enum Mutant {
     RetryRemovesSuccessor,
     /// A member that has truncated a torn tail votes at once.
     TrustsTornTail,
+    /// The second record of a vote is lost together with the end of the log, and the member trusts what is left.
+    ForgetsVote,
 }

@@ -22,6 +22,7 @@ pub mod duplicate_events;
 pub mod expiry_after_fast_election;
 pub mod follower_lost_in_catch_up;
 pub mod forced_new_cluster;
+pub mod forgotten_vote;
 pub mod full_disk;
 pub mod healthy_under_load;
 pub mod interrupted_compaction;
@@ -33,6 +34,7 @@ pub mod leader_lost_in_catch_up;
 pub mod learner_on_slow_link;
 pub mod lease_deadline_rounding;
 pub mod leases_across_leaders;
+pub mod lost_blocks;
 pub mod majority_lost;
 pub mod member_replaced;
 pub mod negative_lease_ids;
@@ -97,15 +99,16 @@ macro_rules! named {
 }
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 72] = named! {
+pub const ALL: [(&str, Scenario); 74] = named! {
     alarm_for_member_zero, alarm_twice, all_damaged, all_killed, applied_index_mismatch, backlog_on_slow_link,
     behind_on_slow_link, broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk,
     damaged_last_write, damaged_logs, degraded_minority, deletion_near_compaction,
     deposed_leader_and_leases, duplicate_events,
-    expiry_after_fast_election, follower_lost_in_catch_up, forced_new_cluster, full_disk, healthy_under_load,
+    expiry_after_fast_election, follower_lost_in_catch_up, forced_new_cluster, forgotten_vote, full_disk,
+    healthy_under_load,
     interrupted_compaction, interrupted_rejoin, interrupted_snapshot, interrupted_sweep, late_heartbeat_responses,
-    leader_lost_in_catch_up, learner_on_slow_link, lease_deadline_rounding, leases_across_leaders, majority_lost,
-    member_replaced, negative_lease_ids, power_loss_after_alarm, power_loss_after_release,
+    leader_lost_in_catch_up, learner_on_slow_link, lease_deadline_rounding, leases_across_leaders, lost_blocks,
+    majority_lost, member_replaced, negative_lease_ids, power_loss_after_alarm, power_loss_after_release,
     power_loss_after_vote, preferred_leader,
     progress_under_load, read_after_pause, read_at_first_commit, removed_members, renewal_after_pause,
     renewal_near_expiry, renewal_races_grant, renewals_at_deposed_etcd, renewals_on_a_hung_disk,

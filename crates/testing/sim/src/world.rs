@@ -2,6 +2,7 @@
 
 mod auth;
 mod backups;
+mod blocks;
 mod catch_up;
 mod chain_check;
 mod changes;

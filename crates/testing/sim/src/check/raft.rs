@@ -33,7 +33,7 @@ pub struct Logs {
 }
 
 /// The durable state of one member's log.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct DurableLog {
     /// The index before the first entry of `terms`.
     before: Index,
@@ -143,6 +143,13 @@ pub fn forgets(logs: &mut Logs, member: MemberId) {
     if let Some(durable) = logs.durable.remove(&member) {
         logs.forgotten.entry(member).or_insert(durable);
     }
+}
+
+/// Records that a member may have lost any entries at the end of its log. It must keep its term and its vote.
+pub fn tears(logs: &mut Logs, member: MemberId) {
+    let durable = logs.durable.get_mut(&member).expect("the member has run");
+    logs.forgotten.insert(member, durable.clone());
+    durable.torn_from = Some(Index(0));
 }
 
 /// Returns the durable term of a member.

@@ -36,6 +36,7 @@ impl World {
         machine.record_disk_effects(&mut self.ledger, now);
         machine.tick_by.into_iter().for_each(|by| self.ledger.record_effect(by, now));
         self.schedule_follow_ups();
+        self.report_lost_voters(slot);
         let Some(member) = self.running(slot, incarnation) else { return };
         for to in member.lost_snapshots() {
             member.core.step(Input::SnapshotSent { to, outcome: SnapshotOutcome::Failed });

@@ -116,16 +116,6 @@ impl World {
         Some(())
     }
 
-    /// Makes everything that a member has written since [`World::copy_disk`] look like one torn write.
-    pub fn tear_since_copy(&mut self, slot: usize) {
-        let (_, mut files) = self.slots[slot].volume.copy.clone().expect("the disk was copied");
-        files.iter_mut().rfind(|file| file.path.ends_with(".wal")).expect("there is a log").begin_frame();
-        self.crash(slot, Crash::PowerLoss);
-        self.wipe(slot);
-        files.iter().for_each(|file| file.write_to(&self.slots[slot].disk));
-        self.slots[slot].volume.is_affected = false;
-    }
-
     /// Gives a member that is down an empty disk.
     pub(super) fn wipe(&mut self, slot: usize) {
         let machine = &mut self.slots[slot];
