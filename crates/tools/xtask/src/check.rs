@@ -76,7 +76,7 @@ const QUICK: [Step; 5] = [
 ];
 
 /// The steps that need only Rust and a C compiler.
-const BASIC: [Step; 8] = [
+const BASIC: [Step; 9] = [
     FORMAT,
     TIDY,
     ("tests", test_product),
@@ -84,15 +84,16 @@ const BASIC: [Step; 8] = [
     ("build", e2e::build_basic),
     ("e2e", e2e::basic),
     ("sim", simulate),
+    ("model", || check_model(&["short"])),
     ("lints", || clippy(&["--", "-D", "warnings"])),
 ];
 
 /// These steps use the processor time that `e2e` leaves. `sim` comes first, because `lints` holds cargo's lock,
 /// which `e2e` needs for a moment at its start.
-const BESIDE_E2E: [&str; 2] = ["sim", "lints"];
+const BESIDE_E2E: [&str; 3] = ["sim", "model", "lints"];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 26] = [
+const FURTHER: [Step; 27] = [
     ("documentation", documentation),
     ("book", book),
     ("client-lints", clients::lint),
@@ -119,6 +120,7 @@ const FURTHER: [Step; 26] = [
     ("migrate", migrate::check),
     ("install", e2e::install),
     ("histories", explore_histories),
+    ("all-models", || check_model(&["long", "conditions"])),
     ("chaos", inject_faults),
     ("memory", flood_small_members),
     ("sick-member", compare_clients),
@@ -240,6 +242,13 @@ fn simulate() -> Result<()> {
         command.current_dir(shell::root()).args([*kind, &seeds.to_string()]);
         shell::run(command)
     })
+}
+
+/// Runs these commands of the model checker.
+fn check_model(commands: &[&str]) -> Result<()> {
+    let run =
+        |command| shell::run(shell::cargo(&["run", "-q", "--profile=explorer", "--package=model", "--", command]));
+    commands.iter().copied().try_for_each(run)
 }
 
 /// Runs every order of four mistakes of an operator, and longer random ones.

@@ -65,6 +65,7 @@ const ALLOWED: &[(&str, &str)] = &[
          archive provision",
     ),
     ("sim", "member store raft disk proto"),
+    ("model", "raft"),
     ("testkit", "quorate-client proto"),
     ("e2e", ""),
     ("scenarios", ""),
