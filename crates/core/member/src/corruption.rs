@@ -98,21 +98,44 @@ pub fn evaluate(input: Comparison<'_>) -> Verdict {
     if groups.len() < 2 {
         return Verdict { index, adopt, ..Verdict::default() };
     }
-    let quorum = input.members / 2 + 1;
-    let compared: BTreeSet<MemberId> = groups.iter().flat_map(|(_, group)| group.iter().copied()).collect();
-    let majority = groups.iter().map(|(_, group)| group).find(|group| group.len() >= quorum);
-    let missing = input.members.saturating_sub(compared.len());
-    let largest = groups.iter().map(|(_, group)| group.len()).max().unwrap_or(0);
-    let undecided = majority.is_none() && largest + missing >= quorum;
-    let corrupt = match majority {
-        Some(majority) => compared.difference(majority).copied().collect(),
-        None if undecided && input.undecided < UNDECIDED_COMPARISONS_MAX => Vec::new(),
-        None => vec![UNKNOWN_MEMBER],
+
+    let groups: Vec<BTreeSet<MemberId>> = groups.into_iter().map(|(_, group)| group).collect();
+    let blame = blame(&groups, input.members);
+    let undecided = blame == Blame::Undecided;
+    let corrupt = match blame {
+        Blame::Minority(members) => members,
+        Blame::Undecided if input.undecided < UNDECIDED_COMPARISONS_MAX => Vec::new(),
+        Blame::Undecided | Blame::NoQuorum => vec![UNKNOWN_MEMBER],
     };
+
     // The leader raises the alarm if it is trusted, otherwise the trusted member with the lowest id.
-    let trusted = majority.unwrap_or(&compared);
-    let proposer = if trusted.contains(&input.leader) { Some(&input.leader) } else { trusted.first() };
-    Verdict { corrupt, undecided, raises_alarm: proposer == Some(&input.me), index, adopt }
+    let trusted: BTreeSet<&MemberId> = groups.iter().flatten().filter(|id| !corrupt.contains(id)).collect();
+    let proposer = trusted.get(&input.leader).or(trusted.first());
+    Verdict { raises_alarm: proposer == Some(&&input.me), corrupt, undecided, index, adopt }
+}
+
+/// Which members are wrong, if their data differs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Blame {
+    /// These differ from a quorum.
+    Minority(Vec<MemberId>),
+    /// The members that are in no group could complete a quorum.
+    Undecided,
+    /// They could not.
+    NoQuorum,
+}
+
+/// Judges `groups` that differ from each other, in a cluster of this many `members`.
+pub fn blame(groups: &[BTreeSet<MemberId>], members: usize) -> Blame {
+    let quorum = members / 2 + 1;
+    let compared: BTreeSet<MemberId> = groups.iter().flatten().copied().collect();
+    let missing = members.saturating_sub(compared.len());
+
+    match groups.iter().max_by_key(|group| group.len()) {
+        Some(largest) if largest.len() >= quorum => Blame::Minority(compared.difference(largest).copied().collect()),
+        Some(largest) if largest.len() + missing >= quorum => Blame::Undecided,
+        _ => Blame::NoQuorum,
+    }
 }
 
 /// Returns the index that most reports contain, preferring the newest. Returns `None` if no two reports share an index.

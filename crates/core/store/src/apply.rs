@@ -221,16 +221,15 @@ impl Applier<'_> {
                 // As in etcd, alarms come before permissions, and the quota comes last.
                 let admitted = admit(&self.state.alarms, &command)
                     .and_then(|()| auth::may(&self.state.auth, &self.state.leases, caller, command.operation()));
+                let is_txn = matches!(command, Command::Txn(_));
                 let outcome = match admitted {
-                    Err(refusal) => {
-                        self.state.denied_entries += 1;
-                        Err(refusal)
-                    }
+                    Err(refusal) => Err(refusal),
                     Ok(()) => {
                         command.check_supported().map_err(unknown)?;
                         self.command(entry, command, interest == Interest::Response)?
                     }
                 };
+                self.state.refused_txns += u64::from(is_txn && outcome.is_err());
                 (id, interest, outcome)
             }
             EntryKind::ConfChange => {

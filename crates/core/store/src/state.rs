@@ -33,8 +33,8 @@ pub(crate) struct State {
     pub(crate) lineage: Lineage,
     /// Not replicated or stored: it covers only the snapshot and the entries since the store was opened.
     pub(crate) etcd_v2_keys: Arc<V2Keys>,
-    /// Not replicated or stored: how many entries an alarm or a permission has refused since the store was opened.
-    pub(crate) denied_entries: u64,
+    /// Not replicated or stored: how many txns have been refused since the store was opened.
+    pub(crate) refused_txns: u64,
     /// Not replicated or stored: a cache that the views of one history share.
     pub(crate) counts: Counts,
 }
@@ -66,7 +66,7 @@ impl State {
             chain: Chain::default(),
             lineage: Lineage::default(),
             etcd_v2_keys: Arc::default(),
-            denied_entries: 0,
+            refused_txns: 0,
             counts: Counts::default(),
         }
     }

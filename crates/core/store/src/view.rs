@@ -186,10 +186,9 @@ impl View {
         twox_hash::XxHash3_64::oneshot(&bytes)
     }
 
-    /// How many entries an alarm or a permission has refused since the store was opened. Old releases of etcd apply
-    /// some.
-    pub fn denied_entries(&self) -> u64 {
-        self.inner.state.denied_entries
+    /// How many txns have been refused since the store was opened. Some releases of etcd apply some of them.
+    pub fn refused_txns(&self) -> u64 {
+        self.inner.state.refused_txns
     }
 
     /// The hash chain after the last entry.

@@ -124,7 +124,7 @@ pub(super) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
 fn spawn_upkeep(config: &Config, running: &Running, disk: &OsDisk) {
     let handle = &running.handle;
     spawn(tasks::compare_member_lists(handle.clone()));
-    spawn(tasks::compare_inherited_keys(handle.clone(), disk.clone()));
+    spawn(tasks::compare_keys(handle.clone(), disk.clone()));
     spawn(tasks::warn_of_old_etcd(handle.clone()));
     spawn(tasks::check_possible_loss(handle.clone(), disk.clone()));
     spawn(tasks::complete_replacements(handle.clone()));

@@ -279,6 +279,17 @@ impl Peers {
         self.transport.remotes.load().members.values().all(|remote| remote.runs_quorate())
     }
 
+    /// Whether a member has connected since this one started, and last did so as Quorate.
+    pub fn runs_quorate(&self, id: MemberId) -> bool {
+        self.transport.member(id).is_some_and(|remote| remote.runs_quorate())
+    }
+
+    /// The members that have connected since this one started, and last did so as etcd.
+    pub fn etcd_members(&self) -> Vec<MemberId> {
+        let remotes = self.transport.remotes.load();
+        remotes.members.values().filter(|remote| remote.runs_etcd()).map(|remote| remote.id).collect()
+    }
+
     /// A member that last connected as a version of Quorate that cannot apply entries about users and roles.
     pub fn member_without_auth(&self) -> Option<MemberId> {
         self.transport.remotes.load().members.values().find(|remote| remote.lacks_auth()).map(|remote| remote.id)

@@ -89,7 +89,8 @@ pub(super) struct Remote {
     /// Counts the responses to forwarded lease requests.
     pub lease_responses: AtomicU64,
     lacks_auth: AtomicBool,
-    runs_quorate: AtomicBool,
+    /// `None` until the peer has connected.
+    runs_quorate: Mutex<Option<bool>>,
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
     /// The versions of members that the peer knew when this member last connected to it.
@@ -153,7 +154,7 @@ impl Remote {
             process: AtomicU64::new(0),
             lease_responses: AtomicU64::new(0),
             lacks_auth: AtomicBool::new(false),
-            runs_quorate: AtomicBool::new(false),
+            runs_quorate: Mutex::default(),
             version: Mutex::default(),
             reported_versions: Mutex::default(),
             round_trips: Mutex::default(),
@@ -171,11 +172,16 @@ impl Remote {
 
     /// Whether the peer last connected as Quorate.
     pub fn runs_quorate(&self) -> bool {
-        self.runs_quorate.load(Ordering::Relaxed)
+        *self.runs_quorate.lock() == Some(true)
+    }
+
+    /// Whether the peer last connected as etcd.
+    pub fn runs_etcd(&self) -> bool {
+        *self.runs_quorate.lock() == Some(false)
     }
 
     pub fn set_runs_quorate(&self, runs_quorate: bool) {
-        self.runs_quorate.store(runs_quorate, Ordering::Relaxed);
+        *self.runs_quorate.lock() = Some(runs_quorate);
     }
 
     /// Whether the peer last connected as a version of Quorate without authentication.

@@ -88,7 +88,7 @@ pub(crate) fn state(
         chain,
         lineage,
         etcd_v2_keys,
-        denied_entries: 0,
+        refused_txns: 0,
         counts,
     }
 }

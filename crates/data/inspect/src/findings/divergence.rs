@@ -1,4 +1,4 @@
-//! Findings from the comparisons of inherited keys. Members agree only if a comparison says so.
+//! Findings from the comparisons of the keys that the hash chain does not cover. Members agree only if a comparison says so.
 
 use proto::quoratepb::finding::Severity::{Critical, Note};
 use proto::quoratepb::key_comparison::Outcome::{self, Different, Equal};
@@ -72,11 +72,7 @@ fn undecided(cluster: &Cluster<'_>) -> Option<Finding> {
         }
     }
     let summary = (!members.is_empty()).then(|| format!("not examined: the keys of {}", names(members)))?;
-    let next = (
-        "A leader that runs etcd is compared after its switch. For other members, compare the hashes if this lasts; \
-         etcd applies no writes while it hashes",
-        HASHES,
-    );
+    let next = ("Compare the hashes if this lasts; etcd applies no writes while it hashes", HASHES);
     Some(finding("not-examined", Note, summary, reasons.join("; "), next))
 }
 

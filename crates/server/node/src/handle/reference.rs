@@ -45,7 +45,7 @@ impl Reference {
         };
         // The program would wait for a thread of the runtime before it exits. Only a library waits for this one.
         let (sender, result) = tokio::sync::oneshot::channel();
-        os::threads::spawn("inherited-keys", move || drop(sender.send(read()))).map_err(|error| error.to_string())?;
+        os::threads::spawn("key-comparison", move || drop(sender.send(read()))).map_err(|error| error.to_string())?;
         result.await.map_err(|error| error.to_string())?
     }
 
@@ -55,7 +55,7 @@ impl Reference {
     }
 
     /// Asks a peer once. An equal peer answers from a state between the reference and the next linearizable read.
-    pub async fn compare(&self, handle: &Handle, id: MemberId, is_etcd: bool) -> KeyComparison {
+    pub async fn compare(&self, handle: &Handle, id: MemberId) -> KeyComparison {
         let Ok(Some(answer)) = tokio::time::timeout(PEER_TIMEOUT, handle.peers().hash_kv(id, self.asked)).await else {
             return undecided("the request for its hash failed");
         };
@@ -83,7 +83,7 @@ impl Reference {
             decided(Outcome::Different, Some(other))
         } else if (other.revision, other.compacted) != (own.revision, own.compacted) {
             undecided(COMPACTED)
-        } else if is_etcd && !self.has_one_hash {
+        } else if !handle.peers().runs_quorate(id) && !self.has_one_hash {
             undecided("the hashes differ, but versions of etcd hash this revision differently")
         } else {
             decided(Outcome::Different, Some(other))

@@ -73,7 +73,7 @@ impl Handle {
                 return Ok(None);
             }
             let own = Reference::of(self.view()).await.map_err(Error::Other)?;
-            let comparisons = join_all(open.iter().map(|member| own.compare(self, member.id, false))).await;
+            let comparisons = join_all(open.iter().map(|member| own.compare(self, member.id))).await;
 
             let mut unequal = open.into_iter().zip(comparisons).collect::<Vec<_>>();
             unequal.retain(|(_, comparison)| comparison.outcome() != Outcome::Equal);
@@ -159,7 +159,7 @@ impl Handle {
     }
 }
 
-fn label(member: &Member) -> String {
+pub(super) fn label(member: &Member) -> String {
     match member.name.as_str() {
         "" => format!("member {:x}", member.id),
         name => format!("member {:x} ({name})", member.id),

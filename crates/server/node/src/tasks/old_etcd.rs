@@ -10,7 +10,7 @@ use syntax::Version;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The connected members with such a release, each with its version.
-pub(super) fn peers(handle: &Handle) -> Vec<(MemberId, Version)> {
+fn peers(handle: &Handle) -> Vec<(MemberId, Version)> {
     let connected = handle.peers().members().into_iter().filter(|id| handle.peers().active_since(*id).is_some());
     let versions = connected.filter_map(|id| Some((id, handle.peers().version_of(id)?)));
     versions.filter(|(_, version)| version.required_upgrade().is_some()).collect()

@@ -2,6 +2,7 @@
 
 mod auth_entries;
 mod auth_off;
+mod comparison;
 mod fenced;
 mod learners;
 mod locks_compared;

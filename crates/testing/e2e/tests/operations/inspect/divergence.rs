@@ -1,8 +1,10 @@
-//! Keys that differed before an import are found, and equal ones cause no finding.
+//! Keys that differed before an import are found and raise the alarm. Equal ones cause no finding.
 
 use super::operator::{HASTY, Operator, Style, add_users, plan};
 use super::support::{PATIENT, etcdctl, put};
 use crate::import::restore;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType};
 use std::path::PathBuf;
 use testkit::certificates::Certificates;
 use testkit::{Cluster, Member, etcd_3_7, our_program, until};
@@ -62,10 +64,23 @@ async fn start_with_the_first_last(cluster: &mut Cluster) {
     cluster.leader().await;
 }
 
-/// The first member agrees with `peers` others after each start: during writes and a compaction, and at the compacted
+/// Waits until the alarm CORRUPT names this member, and returns the number of alarms.
+///
+/// Two members that differ raise it for member 0 if the third starts late. That one is disarmed.
+async fn await_alarm(cluster: &Cluster, corrupt: usize) -> usize {
+    let (client, id) = (cluster.members[0].client(), cluster.id(corrupt).await);
+    let named = AlarmMember { member_id: id, alarm: AlarmType::Corrupt.into() };
+    until("the alarm is raised", async || client.alarm_list().await.ok()?.alarms.contains(&named).then_some(())).await;
+
+    let disarm = AlarmRequest { action: AlarmAction::Deactivate.into(), member_id: 0, alarm: named.alarm };
+    client.alarm(disarm).await.expect("the alarm is disarmed");
+    client.alarm_list().await.expect("the alarms").alarms.len()
+}
+
+/// The first member agrees with both others after each start: during writes and a compaction, and at the compacted
 /// revision.
-async fn staying_equal(mut cluster: Cluster, peers: usize) {
-    let agrees = async |member: &Member, starts: usize| member.log.lines(EQUAL, starts * peers).await;
+async fn staying_equal(mut cluster: Cluster) {
+    let agrees = async |member: &Member, starts: usize| member.log.lines(EQUAL, starts * 2).await;
     let compact = async |member: &Member, revision: i64| {
         etcdctl(member, &format!("compaction {revision} {PATIENT}")).await.expect(0, &[]);
     };
@@ -97,8 +112,10 @@ mod with_tools {
         let summary = "the keys of m3 differ from those of m1 and m2";
         operator.finding("diverged", summary).await;
 
-        // Writes continue. A later start finds the difference again, although the chains have one base by then.
-        operator.etcdctl("put b value").await.expect(0, &[]);
+        assert_eq!(await_alarm(&cluster, 2).await, 1);
+        operator.etcdctl("put b value").await.expect(1, &["corrupt cluster"]);
+
+        // A later start finds the difference again, although the chains have one base by then.
         cluster.crash_all();
         cluster.start_all();
         let finding = operator.finding("diverged", summary).await;
@@ -106,10 +123,13 @@ mod with_tools {
         operator.replace(&finding, &mut cluster, 2).await;
         operator.ended("diverged").await;
         assert_eq!(testkit::appears(&cluster.members[2].client(), "a").await.value, "good");
+        operator.etcdctl("alarm disarm").await.expect(0, &[]);
+        operator.etcdctl("put b value").await.expect(0, &[]);
     }
 
     /// m1 has the keys of m3 now, and m2 alone has the value `good`.
     async fn expect_a_choice(cluster: &Cluster, files: &Certificates) {
+        await_alarm(cluster, 1).await;
         assert_eq!(testkit::appears(&cluster.members[0].client(), "a").await.value, "bad");
         let operator = Operator::at(&cluster.members[1], files, Style::Password);
         let finding = operator.finding("diverged", "m1 reported a possible loss").await;
@@ -151,8 +171,8 @@ mod with_tools {
         cluster.kill_for_snapshot(0).await;
         cluster.make_leader(2).await;
         let client = cluster.members[2].client();
-        for _ in 0..100 {
-            put(&client, "b", "missed").await;
+        for number in 0..100 {
+            client.role_add(&format!("missed{number}")).await.expect("the alarm allows changes of roles");
         }
         cluster.members[0].start();
         expect_a_choice(&cluster, &files).await;
@@ -184,7 +204,7 @@ mod with_tools {
     async fn equal_members_agree_after_each_start() {
         let (cluster, files) = imported("equal", &vec![(our_program(), GOOD); 3]).await;
         Operator::at(&cluster.members[0], &files, Style::Certificate).ended("not-examined").await;
-        staying_equal(cluster, 2).await;
+        staying_equal(cluster).await;
     }
 }
 
@@ -193,44 +213,36 @@ mod with_etcd {
     use super::*;
     use testkit::etcd_3_5;
 
-    /// Waits for a finding about one member of Quorate and two of etcd. Returns how often the latter have hashed.
-    async fn mixed([first, second, third]: [&[&str]; 3], code: &str, words: &str, command: &str) -> Vec<u32> {
+    /// Waits for the alarm of a `corrupt` member, and for a finding, beside two members of etcd.
+    async fn mixed([first, second, third]: [&[&str]; 3], corrupt: usize, words: &str, command: &str) {
         let members = [(our_program(), first), (etcd_3_7("etcd"), second), (etcd_3_7("etcd"), third)];
         let (cluster, files) = imported("diverged-mixed", &members).await;
-        let finding = Operator::at(&cluster.members[1], &files, Style::Certificate).finding(code, words).await;
+        assert_eq!(await_alarm(&cluster, corrupt).await, 1);
+
+        let finding = Operator::at(&cluster.members[1], &files, Style::Certificate).finding("diverged", words).await;
         assert!(finding.contains(command), "{finding}");
-        let mut counts = Vec::new();
-        for member in &cluster.members[1..] {
-            let metrics = member.client().metrics().await.expect("metrics");
-            let count = metrics.lines().find_map(|it| it.strip_prefix("etcd_mvcc_hash_rev_duration_seconds_count "));
-            counts.push(count.and_then(|count| count.parse().ok()).expect("a count"));
-        }
-        counts
     }
 
     #[tokio::test]
     async fn the_first_imported_member_differs_from_etcd() {
-        let summary = "the keys of m1 differ from those of m2 and m3";
-        assert_eq!(mixed([BAD, GOOD, GOOD], "diverged", summary, "member replace").await, [2, 1]);
+        mixed([BAD, GOOD, GOOD], 0, "the keys of m1 differ from those of m2 and m3", "member replace").await;
     }
 
     #[tokio::test]
     async fn a_member_of_etcd_differs() {
-        let summary = "the keys of m2 differ from those of m1 and m3";
-        assert_eq!(mixed([GOOD, BAD, GOOD], "diverged", summary, "member replace").await, [2, 1]);
+        mixed([GOOD, BAD, GOOD], 1, "the keys of m2 differ from those of m1 and m3", "member replace").await;
+    }
+
+    #[tokio::test]
+    async fn a_leader_of_etcd_differs() {
+        mixed([GOOD, GOOD, BAD], 2, "the keys of m3 differ from those of m1 and m2", "member replace").await;
     }
 
     #[tokio::test]
     async fn members_of_etcd_are_no_majority_without_equal_hashes() {
         for lines in [[GOOD, BAD, &["put a worse"]], [&["put a good", "put a more"], GOOD, BAD]] {
-            mixed(lines, "diverged", "m1 and m3 have different", "endpoint hashkv").await;
+            mixed(lines, 0, "m1 and m3 have different", "endpoint hashkv").await;
         }
-    }
-
-    #[tokio::test]
-    async fn the_leader_is_not_asked_if_a_majority_agrees_without_it() {
-        let words = "the keys of m3. m1 has no result for m3: it is the leader";
-        assert_eq!(mixed([GOOD; 3], "not-examined", words, "endpoint hashkv").await, [1, 0]);
     }
 
     #[tokio::test]
@@ -242,7 +254,7 @@ mod with_etcd {
             cluster.members[0].terminate().await;
             cluster.members[0].program = our_program();
             cluster.members[0].start();
-            staying_equal(cluster, 1).await;
+            staying_equal(cluster).await;
         }
     }
 
@@ -258,7 +270,7 @@ mod with_etcd {
             let mut cluster = Cluster::plan_of("equal-restored", programs, &[]);
             (0..3).for_each(|number| restore(&cluster, number, "token", &file, Some(&etcdutl), bump));
             start_with_the_first_last(&mut cluster).await;
-            staying_equal(cluster, 2).await;
+            staying_equal(cluster).await;
         }
     }
 }
