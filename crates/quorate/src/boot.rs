@@ -6,6 +6,7 @@
 mod data_dir;
 mod discovery;
 mod errors;
+mod first_switch;
 mod flags;
 mod ignored;
 mod import;
@@ -32,6 +33,7 @@ mod writable;
 
 pub use discovery::{Discovered, discover};
 pub use errors::{lost_data, undone_restore, unreadable};
+pub use first_switch::{check_import, check_join};
 pub use local::{check_directory, pending_discovery, remember_run};
 pub use refusals::behind_archive;
 pub use repair_log::audited;

@@ -54,10 +54,15 @@ pub fn identity(config: &Config) -> Result<Option<Identity>, StartError> {
     Ok(inspect(config, &disk)?.map(|pending| pending.identity))
 }
 
-/// Whether the directory has an etcd member whose import has not begun. Writes nothing.
-pub fn is_due(config: &Config) -> Result<bool, StartError> {
-    let Some(disk) = open(config)? else { return Ok(false) };
-    Ok(migration::find(&disk).map_err(|fault| unimportable(config, fault))? == Found::Member)
+/// The etcd member in the directory, if its import has not begun. Writes nothing.
+pub fn due(config: &Config) -> Result<Option<Source>, StartError> {
+    let Some(disk) = open(config)? else { return Ok(None) };
+    if migration::find(&disk).map_err(|fault| unimportable(config, fault))? != Found::Member {
+        return Ok(None);
+    }
+
+    let _lock = data_dir::lock(config)?;
+    Ok(inspect(config, &disk)?.and_then(|pending| pending.source))
 }
 
 /// Imports the etcd member's data, if there is any. Leaves the guard in every data directory.

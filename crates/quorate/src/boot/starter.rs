@@ -10,7 +10,7 @@ use super::initial_restore::{self, Backup};
 use super::peer_ports::PeerPorts;
 use super::survey::Surveyor;
 use super::waiting::Waiting;
-use super::{data_dir, flags, import, local, refusals, rejoin, repair, strict_import, wal_dir};
+use super::{data_dir, flags, local, refusals, rejoin, repair, wal_dir};
 use crate::StartError;
 use config::{InitialCluster, InitialRestore};
 use disk::{DirectoryLock, OsDisk};
@@ -85,10 +85,6 @@ impl<'a> Starter<'a> {
     /// One line that names the cause and the flag.
     pub async fn plan(&mut self, read_backup: &ReadBackup<'a>) -> Result<Plan, StartError> {
         let config = self.surveyor.config;
-        if config.strict_import && import::is_due(config)? {
-            strict_import::check_releases(self.surveyor).await?;
-        }
-
         let mut waiting = Waiting::new(config);
         let mut survey = self.ask(Survey::default()).await;
 

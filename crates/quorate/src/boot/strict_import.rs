@@ -3,10 +3,8 @@
 //! etcd ignores the flags of the first start once it has data, so by default they may be out of date. Where a tool
 //! generates them, they show which members it runs.
 
-use super::survey::Surveyor;
 use crate::StartError;
 use config::{Config, InitialCluster};
-use futures_util::future::join_all;
 use store::roster::Roster;
 use syntax::Url;
 
@@ -16,7 +14,9 @@ pub fn check_members(config: &Config, roster: &Roster) -> Result<(), StartError>
         return Ok(());
     }
 
-    let listed: Vec<Url> = initial_cluster(config)?.members.into_values().flatten().collect();
+    let initial =
+        InitialCluster::parse(&config.initial_cluster).map_err(|error| StartError::Config(error.to_string()))?;
+    let listed: Vec<Url> = initial.members.into_values().flatten().collect();
     let mut stored = roster.members().flat_map(|member| &member.peer_urls);
     let Some(url) = stored.find(|url| !Url::parse(url).is_ok_and(|url| listed.contains(&url))) else { return Ok(()) };
 
@@ -34,25 +34,4 @@ pub fn check_members(config: &Config, roster: &Roster) -> Result<(), StartError>
          changed (--strict-import). {remedy}",
         config.data_dir.display()
     )))
-}
-
-/// Refuses to convert while a peer runs a release that applies some entries differently.
-pub async fn check_releases(surveyor: Surveyor<'_>) -> Result<(), StartError> {
-    let urls = initial_cluster(surveyor.config)?.other_urls(&surveyor.config.name);
-    let answers = join_all(urls.iter().map(|url| surveyor.versions(url))).await;
-
-    for (url, versions) in answers.into_iter().flatten() {
-        if let Some(required) = versions.server.required_upgrade() {
-            return Err(StartError::Import(format!(
-                "{url} runs etcd {}, whose data could diverge from Quorate's. Nothing was changed (--strict-import). \
-                 Stop all members of etcd first, or upgrade them to {required}",
-                versions.server
-            )));
-        }
-    }
-    Ok(())
-}
-
-fn initial_cluster(config: &Config) -> Result<InitialCluster, StartError> {
-    InitialCluster::parse(&config.initial_cluster).map_err(|error| StartError::Config(error.to_string()))
 }

@@ -231,6 +231,9 @@ async fn run_member(
         if let Err(reason) = boot::v2_keys::complete_first_start(config, &handle, &disk).await {
             return reason;
         }
+        if let Err(reason) = boot::check_join(surveyor, &handle).await {
+            return reason;
+        }
         if is_restored && let Err(reason) = boot::use_restore(config, &handle, &disk).await {
             return reason;
         }

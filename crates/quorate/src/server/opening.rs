@@ -27,6 +27,7 @@ pub(super) async fn open(
 ) -> Result<(Listeners, Booted), StartError> {
     let config = surveyor.config;
     let mut starter = Starter::new(surveyor, discovered)?;
+    boot::check_import(surveyor).await?;
 
     loop {
         // No peer port is bound yet. A peer that starts at the same time and asks this member then gets "connection

@@ -145,7 +145,7 @@ pub struct Config {
     pub begin_anew: bool,
     /// Import or join although etcd has keys of API version 2.
     pub discard_v2_keys: bool,
-    /// Import only if `--initial-cluster` has all of etcd's members, and none runs a release that could diverge.
+    /// Import only if `--initial-cluster` has all of etcd's members.
     pub strict_import: bool,
     /// Reject membership changes that risk a loss of quorum.
     pub strict_reconfig_check: bool,

@@ -10,6 +10,7 @@ mod lease;
 mod leaving;
 mod maintenance;
 mod members;
+mod old_etcd;
 mod outage;
 mod proposals;
 pub(crate) mod reference;

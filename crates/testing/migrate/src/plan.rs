@@ -36,6 +36,8 @@ pub enum Step {
     Status,
     /// Starts Quorate on the directory of an etcd member.
     Import,
+    /// Stops all members of etcd, and starts Quorate on their directories.
+    ImportAll,
     /// Replaces an etcd member by a new Quorate member.
     Join,
     /// Changes the leader, and gives the new one time to raise the cluster version.
@@ -85,7 +87,11 @@ impl Plan {
         steps.insert(0, Step::Bootstrap);
 
         steps.push(Step::Status);
-        steps.extend((0..VOTERS).map(|_| if rng.u8(..5) == 0 { Step::Join } else { Step::Import }));
+        if release == Release::V3_5_1 && steps.contains(&Step::EnableAuth) {
+            steps.push(Step::ImportAll);
+        } else {
+            steps.extend((0..VOTERS).map(|_| if rng.u8(..5) == 0 { Step::Join } else { Step::Import }));
+        }
         steps.push(Step::ChangeLeader);
         let membership = if rng.bool() { Step::Replace } else { Step::UpdatePeerUrl };
         let mut on_quorate = [membership, Step::Compact, Step::Lease, Step::User];
@@ -122,6 +128,7 @@ mod tests {
             for step in HISTORY.into_iter().chain([Step::EnableAuth, Step::Join, Step::Import]) {
                 assert!(steps.contains(&step), "{step:?} is missing for {:?}", Release::of_seed(first));
             }
+            assert_eq!(steps.contains(&Step::ImportAll), Release::of_seed(first) == Release::V3_5_1);
         }
     }
 }

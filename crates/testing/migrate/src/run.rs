@@ -78,7 +78,7 @@ async fn execute(cluster: &mut Cluster, plan: &Plan, current: &mut String) -> Re
         writeln!(log, "{:6.2} s: {current}, {members:?}", started.elapsed().as_secs_f64())?;
         execute_step(cluster, step, &mut Rng::with_seed(seed)).await?;
         check(cluster).await?;
-        if matches!(step, Step::Status | Step::Import | Step::Join | Step::Export) {
+        if matches!(step, Step::Status | Step::Import | Step::ImportAll | Step::Join | Step::Export) {
             switch::expect_status(cluster).await?;
         }
         cluster.tally.count(format!("step: {step:?}"));
@@ -108,6 +108,7 @@ async fn execute_step(cluster: &mut Cluster, step: Step, rng: &mut Rng) -> Resul
             Ok(())
         }
         Step::Import => switch::import(cluster, rng).await,
+        Step::ImportAll => switch::import_all(cluster, rng).await,
         Step::Join => switch::join(cluster, rng).await,
         Step::ChangeLeader => {
             membership::change_leader(cluster, rng).await?;

@@ -22,6 +22,8 @@ const EXPORT_MOVES: u32 = 8;
 /// Quorate's log lines at the beginning and at the end of an import.
 const IMPORT_BEGUN: &str = "taking over the data of an etcd member";
 const IMPORT_DONE: &str = "took over the data of an etcd member";
+/// A part of its error beside an old release with users.
+const SWITCH_REFUSED: &str = "or stop all members of etcd";
 /// Quorate's log line when it has started, with or without an import.
 const QUORATE_STARTED: &str = "ready to serve client requests";
 /// etcd's log line once it has opened its data, before it contacts other members.
@@ -45,6 +47,32 @@ pub async fn import(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
     cluster.start(index, Program::Quorate).await?;
     check(cluster).await?;
     expect_guard(cluster, index, rng).await
+}
+
+/// For an old release with users: Quorate must refuse to start until all members have stopped.
+pub async fn import_all(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
+    let mut order = cluster.running(Program::Etcd);
+    rng.shuffle(&mut order);
+
+    cluster.stop_or_kill(order[0], rng).await?;
+    let node = &mut cluster.nodes[order[0]];
+    node.start(Program::Quorate, &[])?;
+    let stopped = node.member.ended().await;
+    ensure!(stopped.last_run.contains(SWITCH_REFUSED), "the live switch was not refused: {}", node.member.log);
+    cluster.start(order[0], Program::Etcd).await?;
+
+    // A kill of 3.5.1 needs a quorum for its preparation.
+    for &index in &order {
+        cluster.load.shared().clients.remove(cluster.nodes[index].name());
+        cluster.nodes[index].member.terminate().await;
+    }
+    for &index in &order {
+        cluster.nodes[index].start(Program::Quorate, &[])?;
+    }
+    for &index in &order {
+        cluster.wait_until_serving(index).await?;
+    }
+    Ok(())
 }
 
 /// Starts Quorate and kills it. Returns whether the import was unfinished.
@@ -174,9 +202,11 @@ async fn start_etcd(cluster: &mut Cluster, index: usize) -> Result<bool> {
     }
 }
 
-/// `etcdctl migration status` must report the next step as safe, unless a member runs etcd 3.5.1.
+/// `etcdctl migration status` must report the next step as safe, unless all members run etcd 3.5.1 with users.
 pub async fn expect_status(cluster: &mut Cluster) -> Result<()> {
-    let is_too_old = cluster.settings.release == Release::V3_5_1 && !cluster.running(Program::Etcd).is_empty();
+    let is_too_old = cluster.settings.release == Release::V3_5_1
+        && cluster.objects.is_auth_enabled
+        && cluster.running(Program::Quorate).is_empty();
     let endpoints: Vec<String> = cluster.nodes.iter().map(|node| node.member.endpoint()).collect();
     let mut status = command::new(testkit::ours("etcdctl"));
     status.args(["migration", "status", "--endpoints", &endpoints.join(",")]).args(cluster.user_flag());

@@ -16,6 +16,8 @@ use crate::{Fault, limits};
 use bolt::ReadAt;
 use disk::{Disk, OpenMode};
 use log::Outline;
+use prost::Message;
+use proto::etcdserverpb::InternalRaftRequest;
 use raft::{Entry, HardState};
 use store::roster::Roster;
 use store::snapshot::{Metadata, Reader};
@@ -48,6 +50,8 @@ pub struct Source {
     pub has_stale_members: bool,
     /// The cluster version after all committed entries.
     pub cluster_version: Option<String>,
+    /// Whether the database has authentication enabled, or a later entry may enable it.
+    pub may_have_auth: bool,
     /// The number of v2 keys after all entries.
     pub v2_keys: usize,
     /// The file and offset of a torn tail of the log. The torn data was never acknowledged.
@@ -120,6 +124,7 @@ impl Source {
             has_stale_members: peers(&roster) != peers(&stored.roster),
             roster,
             cluster_version,
+            may_have_auth: stored.auth.is_enabled() || entries.iter().any(enables_auth),
             v2_keys: v2_store.keys.count(),
             torn: outline.torn,
             database,
@@ -214,6 +219,10 @@ pub fn entries_after(disk: &dyn Disk, applied: Index) -> Result<(Identity, Vec<E
         )));
     }
     Ok((outline.identity, log::entries(disk, snapshot, applied)?.1))
+}
+
+fn enables_auth(entry: &Entry) -> bool {
+    InternalRaftRequest::decode(entry.data.clone()).is_ok_and(|request| request.auth_enable.is_some())
 }
 
 /// The path and the metadata of the database that has applied the most entries. The log begins at `snapshot`.

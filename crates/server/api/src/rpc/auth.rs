@@ -50,6 +50,12 @@ pub(super) async fn role_add(permit: Permit<'_>, request: pb::AuthRoleAddRequest
 }
 
 pub(super) async fn enable(permit: Permit<'_>, request: pb::AuthEnableRequest) -> Result<Bytes, Status> {
+    if let Some(obstacle) = permit.handle().obstacle_to_auth() {
+        return Err(Status::new(
+            Code::FailedPrecondition,
+            format!("etcdserver: cannot enable authentication: {obstacle}"),
+        ));
+    }
     submit(permit, InternalRaftRequest { auth_enable: Some(request), ..Default::default() }).await
 }
 

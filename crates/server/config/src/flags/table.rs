@@ -402,7 +402,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "initial-restore-identity-file", Text, "", "Path to the secret age key for --initial-restore-from, if the archive is encrypted."),
     works(Features, "begin-anew", Bool, "false", "Begin empty, or with the data of an earlier restore, although --archive-location has data of this cluster. Only a member with --archive-exclusive, or with --issuer-file as after 'etcdutl cluster init', checks that. Also begin empty although a peer has, or had, data of a cluster with another --initial-cluster-token."),
     works(Features, "discard-v2-keys", Bool, "false", "Import or join although etcd has keys of API version 2. Only keys copied with 'etcdctl copy-v2' are kept."),
-    works(Features, "strict-import", Bool, "false", "Convert the data of etcd only if --initial-cluster has the peer URLs of all its members, and none of them runs a release of etcd whose data could diverge."),
+    works(Features, "strict-import", Bool, "false", "Convert the data of etcd only if --initial-cluster has the peer URLs of all its members."),
     works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when space is available again, and compact the history of Kubernetes if it fills the quota. Set to false to do both with etcdctl."),
     works(Features, "auto-repair", Bool, "true", "At the start, repair a damaged log from the other log or from a peer. Set to false to refuse the start instead."),
     always(COMPARED, Features, "experimental-initial-corrupt-check", Bool, "false", "Former name of the feature gate InitialCorruptCheck."),

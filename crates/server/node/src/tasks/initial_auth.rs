@@ -40,6 +40,10 @@ pub async fn enable_initial_auth(handle: &Handle) {
 
 /// Adds the password only here, because each hash has another salt, and steps are compared.
 async fn propose(handle: &Handle, mut step: InternalRaftRequest) -> Result<(), Error> {
+    if let Some(obstacle) = step.auth_enable.and_then(|_| handle.obstacle_to_auth()) {
+        return Err(Error::Other(obstacle));
+    }
+
     if let Some(Secret(password)) = handle.settings().initial_root_password.clone() {
         let (passwords, flow) = (handle.passwords(), Flow::default());
         if let Some(user) = &mut step.auth_user_add {

@@ -17,6 +17,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a hash may take, unless `--command-timeout` is given. The member reads its whole history.
 pub const HASH_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the cluster may take to say whether authentication is enabled.
+const AUTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often lists or hashes are fetched if they differ. A change of the membership or a compaction may be under way.
 const ROUNDS_MAX: usize = 5;
 /// The pause between these rounds.
@@ -26,6 +28,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(200);
 pub struct Survey {
     /// All members by name, with their answers or the reason why they are unreachable.
     pub members: Vec<(Member, std::result::Result<Answers, String>)>,
+    /// Whether authentication is enabled. It is assumed if the cluster does not tell.
+    pub has_auth: bool,
 }
 
 /// What a reachable member has answered.
@@ -85,7 +89,14 @@ pub async fn survey(client: &Client, hash_timeout: Option<Duration>) -> Result<S
     for ((voter, list), hash) in voters.iter_mut().zip(lists).zip(hashes) {
         (voter.list, voter.hash) = (Some(list), Some(hash));
     }
-    Ok(Survey { members: members.into_iter().zip(answers).collect() })
+
+    let has_auth = match clients.first() {
+        Some(client) => {
+            client.clone().with_timeout(Some(AUTH_TIMEOUT)).auth_status().await.map_or(true, |status| status.enabled)
+        }
+        None => true,
+    };
+    Ok(Survey { members: members.into_iter().zip(answers).collect(), has_auth })
 }
 
 async fn first_answers(client: Client, member: Member) -> std::result::Result<Answers, String> {

@@ -24,8 +24,8 @@ pub struct Verdict {
 
 /// Runs all checks.
 pub fn judge(survey: &Survey) -> Verdict {
-    let problems = [members(survey), cluster(survey), lists(survey), hashes(survey)].concat();
-    let mut notes = Vec::new();
+    let (refused, mut notes) = releases(survey);
+    let problems = [members(survey), refused, cluster(survey), lists(survey), hashes(survey)].concat();
     if survey.members.iter().filter(|(member, _)| !member.is_learner).count() < VOTERS_MIN {
         notes.push("with fewer than three voters, the cluster is unavailable while one of them is stopped".to_owned());
     }
@@ -51,22 +51,53 @@ fn members(survey: &Survey) -> Vec<String> {
                 if answers.lag > 0 {
                     problems.push(format!("{name} is {} entries behind; wait until it has caught up", answers.lag));
                 }
-                let text = &answers.status.version;
-                let advice = release_advice(text).filter(|_| !answers.is_quorate);
-                problems.extend(advice.map(|advice| format!("{name} runs etcd {text}; {advice}")));
             }
         }
     }
     problems
 }
 
-/// What to do about a release of etcd that must not be in one cluster with Quorate.
-fn release_advice(text: &str) -> Option<String> {
-    let newest = version::REQUIRED_ETCD[version::REQUIRED_ETCD.len() - 1].cluster();
-    match Version::parse(text).filter(|version| version.cluster() <= newest) {
-        Some(version) => version.required_upgrade().map(|required| format!("upgrade it to {required} or later first")),
-        None => Some("Quorate supports only etcd 3.5 to 3.7".to_owned()),
+/// The problems and the notes about releases of etcd.
+fn releases(survey: &Survey) -> (Vec<String>, Vec<String>) {
+    // The rule by which a member refuses to start.
+    let is_first_with_auth = survey.has_auth && survey.reachable().all(|(_, answers)| !answers.is_quorate);
+
+    let (mut problems, mut notes) = (Vec::new(), Vec::new());
+    for (member, answers) in survey.reachable().filter(|(_, answers)| !answers.is_quorate) {
+        let text = &answers.status.version;
+        let line = |advice| format!("{} runs etcd {text}; {advice}", name(member));
+        match release_advice(text, is_first_with_auth) {
+            Some(Advice::Problem(advice)) => problems.push(line(advice)),
+            Some(Advice::Note(advice)) => notes.push(line(advice)),
+            None => {}
+        }
     }
+    (problems, notes)
+}
+
+#[derive(Debug, PartialEq)]
+enum Advice {
+    Problem(String),
+    Note(String),
+}
+
+/// What to do about a release of etcd that does not apply all entries as Quorate does.
+fn release_advice(text: &str, is_first_with_auth: bool) -> Option<Advice> {
+    let newest = version::REQUIRED_ETCD[version::REQUIRED_ETCD.len() - 1].cluster();
+    let Some(version) = Version::parse(text).filter(|version| version.cluster() <= newest) else {
+        return Some(Advice::Problem("Quorate supports only etcd 3.5 to 3.7".to_owned()));
+    };
+
+    let required = version.required_upgrade()?;
+    Some(if version < OLDEST_ETCD {
+        Advice::Problem(format!("upgrade it to {required} or later first"))
+    } else if is_first_with_auth {
+        Advice::Problem(format!(
+            "with authentication, upgrade it to {required} or later first, or switch with all members stopped"
+        ))
+    } else {
+        Advice::Note(format!("releases before {required} apply some requests differently, so switch it soon"))
+    })
 }
 
 fn cluster(survey: &Survey) -> Vec<String> {
@@ -178,12 +209,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_releases_must_be_upgraded_first() {
-        for (release, required) in [("3.4.23", "3.5.33"), ("3.5.32", "3.5.33"), ("3.6.0", "3.6.14"), ("3.7.0", "3.7.1")]
-        {
-            assert_eq!(release_advice(release), Some(format!("upgrade it to {required} or later first")));
+    fn old_releases_must_be_upgraded_before_a_first_switch_with_authentication() {
+        for (release, required) in [("3.5.32", "3.5.33"), ("3.6.0", "3.6.14"), ("3.7.0", "3.7.1")] {
+            assert!(matches!(release_advice(release, true), Some(Advice::Problem(text)) if text.contains(required)));
+            assert!(matches!(release_advice(release, false), Some(Advice::Note(text)) if text.contains(required)));
         }
-        assert_eq!(["3.5.33", "3.6.18", "3.7.1"].map(release_advice), [None, None, None]);
-        assert!(["3.8.0", ""].map(release_advice).iter().all(Option::is_some));
+        assert_eq!(["3.5.33", "3.6.18", "3.7.1"].map(|release| release_advice(release, true)), [None, None, None]);
+
+        for release in ["3.4.23", "3.8.0", ""] {
+            assert!(matches!(release_advice(release, false), Some(Advice::Problem(_))), "{release}");
+        }
     }
 }

@@ -46,6 +46,15 @@ fn a_torn_tail_is_skipped_and_corruption_is_rejected() {
 }
 
 #[test]
+fn authentication_that_only_the_log_enables_is_found() {
+    let enable = pb::InternalRaftRequest { auth_enable: Some(pb::AuthEnableRequest {}), ..Default::default() };
+    let all = [entry(1), entry(2), request(3, enable)];
+
+    let may_have_auth = |in_log| Source::read(&member(&all[..1], in_log), 1).unwrap().may_have_auth;
+    assert_eq!([may_have_auth(&all[..2]), may_have_auth(&all)], [false, true]);
+}
+
+#[test]
 fn overwritten_entries_are_not_imported() {
     let disk = etcd();
     write(&disk, FILE, &log([entries(1..=LAST), vec![Record::Entry(Entry { term: Term(4), ..entry(7) })]].concat(), 7));

@@ -29,9 +29,9 @@ async fn a_version_of_3_5_is_held_until_the_migration_is_finished() {
     etcdctl(&cluster.members[0], "migration finish", 1, &["the endpoint runs etcd"]).await;
     for (number, rest) in ["m1, m2, m3.", "m2, m3.", "m3."].into_iter().enumerate() {
         compact_all(&cluster).await;
-        let fragments = ["m3 runs etcd 3.5.1; upgrade it to 3.5.33", "version: 3.5", &format!("run etcd: {rest}")];
-        let text = etcdctl(&cluster.members[0], "migration status", 1, &fragments).await;
-        assert_eq!(text.matches("Problem:").count(), 3 - number, "{text}");
+        let fragments = ["m3 runs etcd 3.5.1; releases before 3.5.33", "version: 3.5", &format!("run etcd: {rest}")];
+        let text = etcdctl(&cluster.members[0], "migration status", 0, &fragments).await;
+        assert_eq!(text.matches("switch it soon").count(), 3 - number, "{text}");
         if number > 0 {
             etcdctl(&cluster.members[0], "migration finish", 1, &["(m3) runs etcd 3.5.1"]).await;
         }

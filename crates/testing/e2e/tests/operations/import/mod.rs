@@ -12,6 +12,7 @@ mod survivors;
 #[cfg(feature = "all")]
 mod with_etcd {
     mod exported;
+    mod first_switch;
     mod members_of_3_5;
     mod pending;
     mod restored;

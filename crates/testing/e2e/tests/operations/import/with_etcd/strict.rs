@@ -4,29 +4,21 @@ use crate::import::{files, refused};
 use testkit::Cluster;
 
 #[tokio::test]
-async fn data_is_converted_only_with_the_right_list_and_after_all_old_members_have_stopped() {
+async fn data_is_converted_only_with_the_right_list() {
     let mut cluster = Cluster::plan_of("strict-import", vec![testkit::etcd_3_5("etcd"); 3], &testkit::ELECTIONS);
     cluster.start_first(3).await;
     cluster.client_of(&[0]).kv().put("name", "joe").await.expect("a write");
 
     let absent = cluster.members[2].peer_url();
     let shorter = format!("--initial-cluster={},{}", cluster.members[0].pair(), cluster.members[1].pair());
-    let member = &mut cluster.members[0];
-    member.terminate().await;
-    let before = files(&member.data);
-    member.program = testkit::our_program();
-    member.flags(&["--strict-import"]);
-
-    let output = refused(member).await;
-    assert!(output.contains("runs etcd 3.5.1") && output.contains("Stop all members of etcd"), "{output}");
-    assert_eq!(files(&member.data), before);
-
-    for other in &mut cluster.members[1..] {
-        other.terminate().await;
-        other.program = testkit::our_program();
-        other.flags(&["--strict-import"]);
+    cluster.terminate_all().await;
+    for member in &mut cluster.members {
+        member.program = testkit::our_program();
+        member.flags(&["--strict-import"]);
     }
+
     let member = &mut cluster.members[0];
+    let before = files(&member.data);
     member.flags(&[&shorter]);
     let output = refused(member).await;
     assert!(output.contains(&format!("a member at {absent}, which --initial-cluster lacks")), "{output}");
