@@ -192,6 +192,36 @@ fn a_member_without_its_vote_follows_nobody_until_it_knows_the_term_of_every_vot
 }
 
 #[test]
+fn an_accepted_loss_allows_no_second_vote_in_a_term_that_was_heard_of() {
+    let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
+    raft.doubt_tail(WITHOUT_VOTE);
+    raft.step(Message { reject: true, ..message(MessageKind::PreVoteResp, 2, 1, 3) }).unwrap();
+    raft.accept_loss();
+    raft.tick();
+    assert_eq!(raft.doubt(), Doubt::Abandoned(Index(1)));
+    take_all(&mut raft);
+
+    for (term, is_refused) in [(3, true), (4, false)] {
+        raft.step(Message { index: Index(1), log_term: Term(1), ..message(MessageKind::Vote, 2, 1, term) }).unwrap();
+        assert_eq!(take_all(&mut raft)[0].reject, is_refused, "term {term}");
+    }
+}
+
+#[test]
+fn a_request_for_a_pre_vote_shows_only_a_durable_term() {
+    let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
+    raft.step(Message { reject: true, ..message(MessageKind::PreVoteResp, 2, 1, 2) }).unwrap();
+    raft.campaign();
+
+    let mut output = Output::default();
+    raft.take(&mut output);
+    assert!(output.messages.is_empty(), "after a crash, it would take entries of term 1 again");
+
+    raft.appended(output.appends[0].mark);
+    assert_eq!(take_all(&mut raft).iter().filter(|message| message.kind == MessageKind::PreVote).count(), 2);
+}
+
+#[test]
 fn a_voter_that_may_still_receive_an_entry_of_the_term_in_doubt_has_not_been_heard() {
     let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
     raft.doubt_tail(TornTail::default());
