@@ -164,18 +164,30 @@ impl Iterator for History {
 }
 
 /// See [`View::compaction_that_frees`](crate::View::compaction_that_frees).
-pub(crate) fn compaction_that_frees(context: &ReadContext<'_>, bytes: u64) -> Option<i64> {
+pub(crate) fn compaction_that_frees(context: &ReadContext<'_>, bytes: u64) -> Option<(i64, u64)> {
     let ReadContext { log, compacted, .. } = *context;
-    let mut freed = 0;
+    let (mut best, mut freed) = (None, 0);
+    // A compaction keeps the tombstones of its own revision, so they count from the next one on.
+    let (mut revision, mut tombstone_bytes) = (compacted, 0);
 
     for Found { entry, .. } in log.walk_from(Revision { main: compacted + 1, sub: 0 }, 0) {
-        let replaced = entry.previous.and_then(|previous| log.find(previous));
-        freed += replaced.map_or(0, |found| u64::from(found.entry.size));
+        let is_next = std::mem::replace(&mut revision, entry.revision.main) != entry.revision.main;
+        let replaced = entry.previous.and_then(|previous| log.find(previous)).filter(|found| !found.entry.tombstone);
+        let gain = replaced.map_or(0, |found| u64::from(found.entry.size))
+            + if is_next { std::mem::take(&mut tombstone_bytes) } else { 0 };
+        if entry.tombstone {
+            tombstone_bytes += u64::from(entry.size);
+        }
+
+        if gain > 0 {
+            freed += gain;
+            best = Some((revision, freed));
+        }
         if freed >= bytes {
-            return Some(entry.revision.main);
+            break;
         }
     }
-    None
+    best
 }
 
 /// See [`View::each_history_size`](crate::View::each_history_size).

@@ -319,9 +319,9 @@ impl View {
         History::of(self.log(), changes, upto)
     }
 
-    /// The lowest revision whose compaction frees `bytes`, if the history has that many. Reads nothing, but takes time
-    /// linear in the changes up to that revision.
-    pub fn compaction_that_frees(&self, bytes: u64) -> Option<i64> {
+    /// The lowest revision whose compaction frees `bytes`, or as many as the history has, and how many it frees at least.
+    /// `None` if there is nothing to free. Reads nothing, but takes time linear in the changes that it passes.
+    pub fn compaction_that_frees(&self, bytes: u64) -> Option<(i64, u64)> {
         history::compaction_that_frees(&self.context(), bytes)
     }
 

@@ -42,7 +42,7 @@ impl Obstacle {
         match self {
             Obstacle::NoCompactor => "the compactor of Kubernetes has not run in this cluster",
             Obstacle::MayHaveEtcd => "a member runs etcd, or has not connected since the start of this one",
-            Obstacle::LiveData => "live keys fill the quota, and their history takes less than a quarter of it",
+            Obstacle::LiveData => "live keys fill the quota, and their history is too small to end the alarm",
             Obstacle::Archiver => "waiting for the archiver to store it",
             Obstacle::DoubtfulArchiver => "waiting briefly for an archiver that may be moving or failing",
         }
@@ -63,9 +63,18 @@ struct Search {
     began: Instant,
     /// The compacted revision at that time.
     compacted: i64,
-    bytes: u64,
-    /// The compaction that frees these bytes, if the history has as many.
-    revision: Option<i64>,
+    outcome: Outcome,
+}
+
+/// What a compaction can achieve.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// This one ends the alarm.
+    Compaction { revision: i64, bytes: u64 },
+    /// Even without any history, the alarm would stay.
+    LiveData,
+    /// No history is left, and the alarm ends as it is.
+    Freed,
 }
 
 /// Runs until the member stops.
@@ -76,14 +85,14 @@ pub async fn free_kubernetes_history(handle: Handle) {
 
     while changes.wait_for(|_| has_alarm()).await.is_ok() && !handle.is_stopping() {
         let mut was_full = false;
-        let mut search = None;
+        let mut search: Option<Search> = None;
         let mut logged = None;
 
         while has_alarm() && !handle.is_stopping() {
             let has_compactor = has_compactor(&handle, &mut matched).await;
             was_full |= has_compactor && is_full(&handle);
 
-            match Box::pin(free_quarter(&handle, has_compactor, &mut search)).await {
+            match Box::pin(free_history(&handle, has_compactor, &mut search)).await {
                 Ok(Some(obstacle)) if logged.replace(obstacle) != Some(obstacle) => {
                     tracing::warn!(
                         reason = obstacle.reason(),
@@ -95,7 +104,8 @@ pub async fn free_kubernetes_history(handle: Handle) {
                 Err(error) => tracing::warn!(%error, "cannot compact the history that fills the quota yet"),
             }
 
-            if was_full && !is_full(&handle) && handle.leads() {
+            let is_freed = !is_full(&handle) || search.is_some_and(|it| it.outcome == Outcome::Freed);
+            if was_full && is_freed && handle.leads() {
                 Box::pin(tasks::disarm_absent_members(&handle)).await;
             }
             tokio::time::sleep(INTERVAL).await;
@@ -131,7 +141,7 @@ fn names_compaction(kv: &KeyValue, compacted: i64) -> bool {
 }
 
 /// Compacts once if this member leads and the quota is full, unless there is an obstacle.
-async fn free_quarter(
+async fn free_history(
     handle: &Handle,
     has_compactor: bool,
     last_search: &mut Option<Search>,
@@ -148,17 +158,26 @@ async fn free_quarter(
 
     let is_current = |search: &Search| {
         search.compacted == handle.view().compacted()
-            && (search.revision.is_some() || search.began.elapsed() < SEARCH_INTERVAL)
+            && match search.outcome {
+                Outcome::Compaction { .. } => true,
+                Outcome::LiveData => search.began.elapsed() < SEARCH_INTERVAL,
+                // The alarm may have ended and returned since.
+                Outcome::Freed => false,
+            }
     };
     if !last_search.as_ref().is_some_and(is_current) {
         *last_search = search_history(handle).await?;
     }
     let Some(search) = *last_search else { return Ok(None) };
-    let Some(revision) = search.revision else { return Ok(Some(Obstacle::LiveData)) };
+    let (revision, bytes) = match search.outcome {
+        Outcome::Compaction { revision, bytes } => (revision, bytes),
+        Outcome::LiveData => return Ok(Some(Obstacle::LiveData)),
+        Outcome::Freed => return Ok(None),
+    };
 
     let obstacle = awaited_archiver(handle, search.began).await;
     if obstacle.is_none() && bytes_to_free(handle).is_some() && is_current(&search) {
-        compact(handle, revision, search.bytes).await?;
+        compact(handle, revision, bytes).await?;
     }
     Ok(obstacle)
 }
@@ -168,13 +187,21 @@ async fn search_history(handle: &Handle) -> Result<Option<Search>, Error> {
     // The size in use includes the records of the last compaction until they are counted.
     handle.linearizable().await?;
     handle.await_compaction(handle.view().compacted()).await?;
-    let Some(bytes) = bytes_to_free(handle) else { return Ok(None) };
+    let Some((wanted, quota)) = bytes_to_free(handle).zip(handle.settings().quota_bytes) else { return Ok(None) };
 
     let view = handle.view();
-    let compacted = view.compacted();
+    let (compacted, in_use) = (view.compacted(), view.size_in_use_bytes());
     let began = Instant::now();
-    let revision = net::blocking(move || view.compaction_that_frees(bytes)).await;
-    Ok(Some(Search { began, compacted, bytes, revision }))
+    let found = net::blocking(move || view.compaction_that_frees(wanted)).await;
+
+    let freed = found.map_or(0, |(_, bytes)| bytes);
+    let ends_alarm = freed >= wanted || in_use.saturating_sub(freed) < handle.size_that_ends_alarms(quota);
+    let outcome = match found {
+        _ if !ends_alarm => Outcome::LiveData,
+        Some((revision, bytes)) => Outcome::Compaction { revision, bytes },
+        None => Outcome::Freed,
+    };
+    Ok(Some(Search { began, compacted, outcome }))
 }
 
 /// A quarter of the quota and any excess, if this member leads a cluster that has reached its quota.
@@ -185,7 +212,7 @@ fn bytes_to_free(handle: &Handle) -> Option<u64> {
     (is_in_charge && is_full(handle)).then(|| quota / 4 + handle.view().size_in_use_bytes().saturating_sub(quota))
 }
 
-/// Whether the alarm is active, and too little is free to disarm it. An operator can raise it too.
+/// Whether the alarm is active, and too little may be free to disarm it. An operator can raise it too.
 fn is_full(handle: &Handle) -> bool {
     let Some(quota) = handle.settings().quota_bytes else { return false };
     let needed = (handle.settings().max_request_bytes as u64).clamp(quota / node::FREE_SHARE, quota / 4);

@@ -100,10 +100,14 @@ fn the_compaction_that_frees_some_bytes_is_found_without_a_read() {
     let disk = disk();
     let view = filled(&disk, 100, 3).view();
 
-    assert_eq!(reads(&disk, || view.compaction_that_frees(1)), (0, Some(102)), "the first put that replaces another");
-    let revision = view.compaction_that_frees(10_000).unwrap();
+    let first = reads(&disk, || view.compaction_that_frees(1).map(|(revision, _)| revision));
+    assert_eq!(first, (0, Some(102)), "the first put that replaces another");
+    let (revision, _) = view.compaction_that_frees(10_000).unwrap();
     assert!((160..=200).contains(&revision), "a record has a little over 100 bytes: {revision}");
-    assert_eq!(view.compaction_that_frees(view.size_in_use_bytes() * 3 / 4), None, "a third of the records are live");
+
+    let (revision, freed) = view.compaction_that_frees(u64::MAX).unwrap();
+    assert_eq!(revision, view.revision());
+    assert!(freed < view.size_in_use_bytes() * 3 / 4, "a third of the records are live");
 }
 
 #[test]

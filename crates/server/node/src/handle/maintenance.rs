@@ -9,7 +9,7 @@ use proto::membershippb::DowngradeInfoSetRequest;
 use proto::quoratepb::KeyComparison;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use store::Refusal;
+use store::{AlarmKind, Refusal};
 use syntax::Version;
 use tokio::sync::oneshot;
 
@@ -50,6 +50,14 @@ impl Handle {
     /// alarm: an operator may raise it too.
     pub(crate) fn disarm_threshold(&self) -> Option<u64> {
         Some(self.0.disarm_threshold.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
+    /// The size in use below which the NOSPACE alarms of a full `quota` end, as far as this member knows. Another member
+    /// needs less if it has refused a write of more than `1 / FREE_SHARE` of the quota.
+    pub fn size_that_ends_alarms(&self, quota: u64) -> u64 {
+        let me = self.0.settings.member_id;
+        let is_raised = self.view().alarms().iter().any(|it| it.kind == AlarmKind::NO_SPACE && it.member == me);
+        self.disarm_threshold().filter(|_| is_raised).unwrap_or(quota - quota / FREE_SHARE)
     }
 
     /// Replaces [`Handle::disarm_threshold`].

@@ -2,7 +2,7 @@
 
 use super::operator::{Operator, Style, secured};
 use super::support::{put, start};
-use proto::etcdserverpb::{CompactionRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest};
 use proto::quoratepb::ReportBackupRequest;
 use quorate_client::{Client, ErrorKind};
 use testkit::{Cluster, our_program, until};
@@ -179,8 +179,35 @@ async fn live_data_is_not_compacted() {
     let cluster = start("quota-live", vec![our_program()], &[QUOTA]).await;
     compact_as_kubernetes(&cluster.client()).await;
 
-    let [first, _] = fill(&cluster.client(), |number| format!("{BUSY}{}", number % 33)).await;
-    expect_no_compaction(&cluster, first, "less than a quarter").await;
+    // The history has one percent of the quota, and five must be free.
+    let first = put(&cluster.client(), BUSY, "v".repeat(40_000)).await;
+    put(&cluster.client(), BUSY, "").await;
+    fill(&cluster.client(), |number| format!("{BUSY}{number}")).await;
+    expect_no_compaction(&cluster, first, "too small to end the alarm").await;
+}
+
+#[tokio::test]
+async fn less_history_than_a_quarter_is_compacted_if_that_ends_the_alarm() {
+    let mut cluster = start("quota-little", vec![our_program(); 3], &[QUOTA]).await;
+    cluster.make_leader(0).await;
+    compact_as_kubernetes(&cluster.client()).await;
+
+    // Live objects take 78 % of the quota, and then 88 %. The alarm is that of a follower, and then of the leader.
+    for (member, objects) in [(1, 30), (0, 34)] {
+        let client = cluster.members[member].client();
+        let [_, last] = fill(&client, |number| format!("{BUSY}{}", number % objects)).await;
+        await_writes(&client).await;
+        assert!(!has_revision(&client, last - 1).await, "all history is compacted");
+
+        let objects = DeleteRangeRequest {
+            key: format!("{BUSY}0").into(),
+            range_end: format!("{BUSY}:").into(),
+            ..Default::default()
+        };
+        client.delete(objects).await.expect("a deletion");
+        compact_as_kubernetes(&client).await;
+    }
+    assert!(!cluster.members[0].terminate().await.log.contains("too small to end the alarm"));
 }
 
 #[tokio::test]
