@@ -141,7 +141,7 @@ fn report_losses(config: &Config, disk: &OsDisk, opened: &Opened) -> Repairs {
         tracing::warn!(cause, "this member has lost entries that it had applied");
     }
     if let Some(cause) = &opened.lost_store_end {
-        repair_log::record(config, repair_log::Kind::StoreFromLog, cause, None);
+        repair_log::record(config, repair_log::Kind::StoreFromLog, cause, true, None);
     }
 
     let repairs = Repairs::read(disk);

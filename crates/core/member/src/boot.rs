@@ -183,6 +183,7 @@ pub fn try_open(
     let is_only_voter = progress::is_only_voter(&roster, unopened.recovered.identity.member_id);
     let tail = tail::Tail::examine(disk, &unopened, is_only_voter, is_forced)?;
 
+    let was_closed = unopened.is_closed();
     tail.before_resume(disk)?;
     let (mut log, mut recovered) = Log::resume(disk, dirs::LOG, unopened, log_segment_bytes)?;
     progress::raise_commit(disk, &mut recovered)?;
@@ -213,6 +214,10 @@ pub fn try_open(
     // These records stop being true as soon as the member acknowledges anything.
     rollback::clear(disk)?;
     files::remove(disk, dirs::STOPPED)?;
+    if was_closed {
+        // The store may be written before the log is, and a crash can then tear it like any other.
+        log.repeat_hard_state()?;
+    }
     files::remove(disk, dirs::REJOINING)?;
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(disk, Index::MAX)?;
@@ -288,7 +293,8 @@ fn has_unconfirmed_restriction(disk: &dyn Disk, log: &Recovered, commit: Index) 
         || unconfirmed.iter().any(|entry| entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)))
 }
 
-/// An orderly stop syncs the store, so a store that is torn or behind after one has lost durable data.
+/// An orderly stop syncs the store before it closes the log, so a store that is torn or behind after one has lost durable
+/// data.
 fn lost_store_end(disk: &dyn Disk, store: &Store, log: &Unopened) -> Result<Option<String>, Fault> {
     let (applied, _) = store.applied();
     let is_lost = match repair::stop::of(disk, &log.recovered)? {

@@ -196,6 +196,12 @@ impl Log {
     pub fn append_with(&mut self, batch: &[Append], syncs: impl FnOnce()) -> Result<Option<AppendMark>, Fault> {
         let Some(last) = batch.last() else { return Ok(None) };
 
+        self.write(batch, syncs)?;
+        self.record_vote()?;
+        Ok(Some(last.mark))
+    }
+
+    fn write(&mut self, batch: &[Append], syncs: impl FnOnce()) -> Result<(), Fault> {
         if let Err(fault) = batch.iter().try_for_each(|append| dropped::keep(&*self.disk, &append.dropped)) {
             return self.fail_append(fault);
         }
@@ -229,7 +235,6 @@ impl Log {
             self.writer.sync().map_err(|source| self.fault(source))?;
             self.stats.syncs += 1;
         }
-        self.record_vote()?;
 
         if self.writer.len() >= self.segment_bytes {
             match self.cut() {
@@ -239,7 +244,7 @@ impl Log {
             }
         }
 
-        Ok(Some(last.mark))
+        Ok(())
     }
 
     /// Makes space for the next attempt. This member's own writes matter more than another snapshot.
@@ -274,11 +279,13 @@ impl Log {
         Ok(())
     }
 
-    /// Writes the term and the vote again that only that record has kept. On a full disk, the next append does.
-    pub(crate) fn restore_vote(&mut self) -> Result<(), Fault> {
+    /// Appends the hard state again, unless the disk is full. That record stays as it is, because the log may have lost a
+    /// later vote.
+    pub(crate) fn repeat_hard_state(&mut self) -> Result<(), Fault> {
         let (mark, hard_state) = (AppendMark::default(), Some(self.hard_state));
         let append = Append { mark, entries: vec![], hard_state, snapshot: None, must_sync: true, dropped: vec![] };
-        match self.append(&[append]) {
+
+        match self.write(&[append], || {}) {
             Err(fault) if !fault.is_full() => Err(fault),
             _ => Ok(()),
         }

@@ -74,14 +74,17 @@ pub fn replace(config: &Config, plan: &Plan) -> Result<(), StartError> {
     let id = plan.identity.member_id;
     let cause = &replacement.cause;
 
-    let files = plan.set_aside(&data_dir::open(config)?).map_err(|fault| unreadable(config, fault))?;
+    let disk = data_dir::open(config)?;
+    let is_repair = replacement.has_lost_data || is_successor(id);
+    let has_damage = is_repair && member::boot::repair::has_damage(&disk);
+    let files = plan.set_aside(&disk).map_err(|fault| unreadable(config, fault))?;
     tracing::info!("local-member-id" = format!("{id:x}"), cause, files, "joining the cluster under a new id");
 
     // A start that failed later may already have recorded this rejoin. The record has the id only in its cause.
     let prefix = format!("now member {id:x}: ");
     let is_recorded = files.is_none() && repair_log::last_cause(config).is_some_and(|last| last.starts_with(&prefix));
-    if (replacement.has_lost_data || is_successor(id)) && !is_recorded {
-        repair_log::record(config, repair_log::Kind::Rejoin, &format!("{prefix}{cause}"), files.as_deref());
+    if is_repair && !is_recorded {
+        repair_log::record(config, repair_log::Kind::Rejoin, &format!("{prefix}{cause}"), has_damage, files.as_deref());
     }
     Ok(())
 }

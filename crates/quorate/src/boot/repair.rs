@@ -97,5 +97,5 @@ fn record(config: &Config, report: &Report) {
             Kind::PossibleLoss
         }
     };
-    repair_log::record(config, kind, &report.cause, report.files.as_deref());
+    repair_log::record(config, kind, &report.cause, report.has_damage, report.files.as_deref());
 }

@@ -17,12 +17,20 @@ pub fn audited<F: Future>(log: Option<audit::Log>, step: F) -> impl Future<Outpu
     AUDIT.scope(log, step)
 }
 
-/// Reports one repair. `files` is the folder with the damaged files, relative to the data directory.
-pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
+/// Reports one repair. `files` is the folder with the damaged files, relative to the data directory. Only
+/// `has_damage` casts suspicion on the disk.
+pub fn record(config: &Config, kind: Kind, cause: &str, has_damage: bool, files: Option<&str>) {
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     let files = files.map(|files| data_dir.join(files).display().to_string());
     if kind == Kind::PossibleLoss {
         tracing::info!(cause, files, "kept the incomplete files");
+    } else if !has_damage {
+        tracing::warn!(
+            kind = kind.label(),
+            cause,
+            "old-files" = files,
+            "repaired the data of this member; it was missing or outdated, and no file was damaged"
+        );
     } else {
         tracing::warn!(
             kind = kind.label(),
@@ -33,7 +41,9 @@ pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
     }
 
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let repair = Repair { time, kind, files: files.unwrap_or_default(), cause: cause.to_owned() };
+    // A possible loss calls for an alert, whatever has caused it.
+    let has_damage = has_damage || kind == Kind::PossibleLoss;
+    let repair = Repair { time, kind, files: files.unwrap_or_default(), cause: cause.to_owned(), has_damage };
     if let Ok(Some(log)) = AUDIT.try_with(Clone::clone) {
         // The cause is omitted, because it may quote damaged data.
         log.own_action("Data.Repair", &[("kind", kind.label()), ("files", &repair.files)]);

@@ -1,7 +1,7 @@
 //! The record of the latest repairs of a member's data. Repairs precede the start, so metrics are derived from it.
 //!
-//! The file has one line for each repair, oldest first: time, kind, folder and cause, separated by tabs. No decision
-//! may depend on it, because an operator may delete it.
+//! The file has one line for each repair, oldest first: time, kind, folder and cause, separated by tabs. A fifth
+//! field marks one that has found no damage. No decision may depend on the file, because an operator may delete it.
 
 use disk::{Disk, OpenMode};
 use locks::Mutex;
@@ -11,6 +11,8 @@ use std::time::SystemTime;
 
 /// The file, relative to the data directory.
 pub const PATH: &str = "member/repairs";
+/// The end of the line of a repair that has found no damage. Older builds skip such a line.
+const NO_DAMAGE: &str = "\tno-damage";
 const REPAIRS_MAX: usize = 100;
 const FIELD_BYTES_MAX: usize = 1000;
 const FILE_BYTES_MAX: usize = REPAIRS_MAX * 3 * FIELD_BYTES_MAX;
@@ -57,18 +59,22 @@ pub struct Repair {
     pub files: String,
     /// The damage that was found.
     pub cause: String,
+    /// False if the data was only missing or outdated, as after the replacement of a volume. That calls for no alert.
+    pub has_damage: bool,
 }
 
 impl Repair {
     fn line(&self) -> String {
         let field = |text: &str| text[..text.floor_char_boundary(FIELD_BYTES_MAX)].replace(char::is_control, " ");
-        format!("{}\t{}\t{}\t{}\n", self.time, self.kind.label(), field(&self.files), field(&self.cause))
+        let end = if self.has_damage { "" } else { NO_DAMAGE };
+        format!("{}\t{}\t{}\t{}{end}\n", self.time, self.kind.label(), field(&self.files), field(&self.cause))
     }
 
     fn parse(line: &str) -> Option<Repair> {
+        let (line, has_damage) = line.strip_suffix(NO_DAMAGE).map_or((line, true), |rest| (rest, false));
         let [time, kind, files, cause] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
         let kind = Kind::ALL.into_iter().find(|known| known.label() == kind)?;
-        Some(Repair { time: time.parse().ok()?, kind, files: files.to_owned(), cause: cause.to_owned() })
+        Some(Repair { time: time.parse().ok()?, kind, files: files.to_owned(), cause: cause.to_owned(), has_damage })
     }
 }
 
@@ -97,7 +103,7 @@ impl Repairs {
     /// Records that acknowledged writes may be lost, and returns the time of that record.
     pub fn add_loss(&self, disk: &dyn Disk, cause: String) -> u64 {
         let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        let loss = Repair { time, kind: Kind::PossibleLoss, files: String::new(), cause };
+        let loss = Repair { time, kind: Kind::PossibleLoss, files: String::new(), cause, has_damage: true };
         if let Err(error) = append(disk, loss.clone()) {
             tracing::warn!(%error, "cannot write {PATH}; a restart will forget the possible loss");
         }

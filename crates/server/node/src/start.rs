@@ -100,8 +100,9 @@ pub fn start(disk: OsDisk, opened: Opened, options: Options, runtime: &tokio::ru
     let disk_stop = wiring.start_disk()?;
     let keeper = wiring.start_keeper(store.view())?;
     let hub = wiring.start_hub()?;
-    let store = wiring.start_store(store, committed_at_start, &hub, &keeper)?;
-    let queues = Queues { log: wiring.start_log(log)?, store, hub, keeper };
+    let (store_end, store_ended) = std::sync::mpsc::channel();
+    let store = wiring.start_store(store, committed_at_start, &hub, &keeper, store_end)?;
+    let queues = Queues { log: wiring.start_log(log, store_ended)?, store, hub, keeper };
     guard.log = Some(queues.log.clone());
     let handle = Handle::new(|handle| {
         let peers = wiring.peers(&queues, Runtimes { links: links.clone(), appends }, handle, history);

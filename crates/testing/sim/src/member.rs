@@ -400,9 +400,9 @@ impl Member {
     /// Shuts down gracefully: writes the queued appends and closes both logs.
     pub fn stop(mut self, record: &mut Record) -> Result<(), Fault> {
         self.write_log(record)?;
+        self.store.store_mut().sync()?;
         // A failure to close the log loses no data.
         let _ = self.log.close();
-        self.store.store_mut().sync()?;
         Ok(())
     }
 

@@ -124,9 +124,9 @@ groups:
         annotations:
           summary: Member {{ $labels.instance }} of {{ $labels.job }} has repaired its data ({{ $labels.kind }}).
           description: >-
-            Its disk may be failing. Check the kernel log, and replace the disk if repairs recur. `etcdctl doctor` shows
-            where the damaged files are. The kind possible-loss is no repair: acknowledged writes may be lost. This alert
-            ends after 24 hours.
+            {{ if eq $labels.kind "possible-loss" }}This kind is no repair: acknowledged writes may be lost.
+            {{ else }}Its disk may be failing. Check the kernel log, and replace the disk if repairs recur. {{ end }}
+            `etcdctl doctor` has the details. This alert ends after 24 hours.
           manual: docs/guides/repair.md
 
       # A member reserves up to a third of a small limit for peers, metrics and files, so clients wait well below 100 %.

@@ -47,11 +47,19 @@ pub use stop::{check_stop, check_stopped_store, record_stop};
 
 /// The limit on the cache of the store while entries are applied again. Nothing else reads it.
 const RESIDENT_BYTES_MAX: usize = 4 << 20;
+/// The last line of the marker of a repair that has found no damage.
+const NO_DAMAGE: &str = "no damage\n";
 
 /// Whether this fault of a start calls for [`repair`].
 pub fn is_needed_after(fault: &Fault) -> bool {
     fault.is_damage()
         || matches!(fault, Fault::Incomplete { .. } | Fault::RolledBack { .. } | Fault::Store(store::Fault::Image(_)))
+}
+
+/// Whether the files point to a failing disk: a log is unreadable or corrupt, or has lost a part. A log that is missing
+/// altogether does not, and neither do intact files that are outdated or foreign. They result from replacing a volume.
+pub fn has_damage(disk: &dyn Disk) -> bool {
+    Evidence::read(disk).map_or_else(|fault| !fault.is_damage(), |evidence| evidence.has_damage)
 }
 
 /// Reads both logs, and repairs them if the member's own files suffice.
@@ -136,7 +144,7 @@ fn decide(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> R
 }
 
 fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
-    let Plan { kind, cause, log, prefix, commit, lineage, proof, accepted_members, dropped } = plan;
+    let Plan { kind, cause, has_damage, log, prefix, commit, lineage, proof, accepted_members, dropped } = plan;
     crate::log::dropped::keep(disk, &dropped)?;
     // The next steps make the log look whole, so any doubt about its end must be recorded first.
     let was_flush = super::tail::before_repair(disk)?;
@@ -144,7 +152,8 @@ fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Re
         super::tail::mark(disk)?;
     }
 
-    let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;
+    let marker = format!("{kind:?} {cause}\n{}", if has_damage { "" } else { NO_DAMAGE });
+    let archive = aside::begin(disk, dirs::REPAIRING, marker.as_bytes(), proof.as_ref())?;
 
     if let Some(log) = log {
         if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
@@ -178,10 +187,11 @@ fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Re
     super::tail::mark_if_cut(disk, &log, was_flush)?;
 
     // After an interruption, only the marker describes the original damage.
-    let (kind, cause) = parse_marker(&files::read(disk, dirs::REPAIRING)?).unwrap_or((kind, cause));
+    let marked = parse_marker(&files::read(disk, dirs::REPAIRING)?);
+    let (kind, cause, has_damage) = marked.unwrap_or((kind, cause, has_damage));
     let has_files = archive.is_used(disk)?;
     files::remove(disk, dirs::REPAIRING)?;
-    Ok(Report { kind, cause, applied, files: has_files.then(|| archive.path()) })
+    Ok(Report { kind, cause, has_damage, applied, files: has_files.then(|| archive.path()) })
 }
 
 /// Moves everything after `prefix` to the archive.
@@ -203,8 +213,10 @@ fn cut_store(disk: &dyn Disk, archive: &Archive, prefix: Option<&Prefix>, repair
     Ok(())
 }
 
-fn parse_marker(marker: &[u8]) -> Option<(Kind, String)> {
-    let (name, cause) = str::from_utf8(marker).ok()?.strip_suffix('\n')?.split_once(' ')?;
+fn parse_marker(marker: &[u8]) -> Option<(Kind, String, bool)> {
+    let text = str::from_utf8(marker).ok()?;
+    let (text, has_damage) = text.strip_suffix(NO_DAMAGE).map_or((text, true), |rest| (rest, false));
+    let (name, cause) = text.strip_suffix('\n')?.split_once(' ')?;
     let mut kinds = [Kind::StoreFromLog, Kind::StoreFromPeer, Kind::Wal, Kind::WalWithoutEnd].into_iter();
-    Some((kinds.find(|kind| format!("{kind:?}") == name)?, cause.to_owned()))
+    Some((kinds.find(|kind| format!("{kind:?}") == name)?, cause.to_owned(), has_damage))
 }

@@ -98,7 +98,7 @@ impl Tail {
             // it knows its term again.
             VoteRecord::Unknown if is_in_doubt => files::remove(disk, VOTE)?,
             VoteRecord::Unknown => log.record_vote()?,
-            VoteRecord::Ahead => log.restore_vote()?,
+            VoteRecord::Ahead => log.repeat_hard_state()?,
             VoteRecord::Equal => {}
         }
 

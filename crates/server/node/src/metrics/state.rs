@@ -50,9 +50,10 @@ pub(crate) fn refresh(status: &Status, view: &View, settings: &Settings, other_h
     table.last_repair.reset();
     let recorded = settings.repairs.list();
     for kind in Kind::ALL {
-        let mut repairs = recorded.iter().filter(|repair| repair.kind == kind);
+        let repairs = recorded.iter().filter(|repair| repair.kind == kind);
         table.repairs.with_label_values(&[kind.label()]).set(saturating_i64(repairs.clone().count() as u64));
-        let (files, time) = repairs.next_back().map_or(("", 0), |last| (&last.files, last.time));
+        let (files, time) =
+            repairs.rev().find(|repair| repair.has_damage).map_or(("", 0), |last| (&last.files, last.time));
         table.last_repair.with_label_values(&[kind.label(), files]).set(saturating_i64(time));
     }
     let kept = settings.kept.lock().bytes.clone();

@@ -100,7 +100,7 @@ impl Table {
             ),
             last_repair: registry.gauges(
                 "quorate_last_repair_timestamp_seconds",
-                "The time of the last repair of this kind, or 0. 'files' is the folder with the damaged files.",
+                "The time of the last repair of this kind that has found damage, or 0. 'files' is the folder with the damaged files.",
                 &["kind", "files"],
             ),
             cluster_version: registry.gauges(

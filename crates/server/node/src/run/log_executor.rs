@@ -204,8 +204,13 @@ impl LogExecutor {
                 self.inbox.report_without_running(Input::Appended(mark));
             }
         }
+    }
 
+    /// Ends the log with the mark of an orderly stop, after [`LogExecutor::drive`]. The next start concludes from that
+    /// mark that the revision log was synced, so it is written only if `is_store_synced`.
+    pub fn finish(&self, is_store_synced: bool) {
         if let Some(log) = self.combiner.component().take()
+            && is_store_synced
             && !self.fatal.is_halted()
             && let Err(fault) = log.close()
         {

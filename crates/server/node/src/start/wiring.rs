@@ -192,6 +192,7 @@ impl Wiring {
         committed: Index,
         hub: &HubQueue,
         keeper: &Sender<KeeperInput>,
+        ended: Sender<()>,
     ) -> io::Result<Arc<StoreExecutor>> {
         let (syncs, sync_jobs) = mpsc::channel();
         let (sweeps, sweep_steps) = mpsc::channel();
@@ -226,6 +227,8 @@ impl Wiring {
         self.spawn_writer("store", move || {
             for_store.drive(&inbox);
             drop(progress_stop);
+            // The log thread is gone if its start has failed.
+            let _ = ended.send(());
         })?;
         spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs))?;
         let for_sweeps = executor.clone();
@@ -255,11 +258,14 @@ impl Wiring {
         Ok(stop)
     }
 
-    /// Starts the log thread.
-    pub fn start_log(&self, log: Log) -> io::Result<Arc<LogExecutor>> {
+    /// Starts the log thread. At shutdown, it closes the log when Store has reported its end.
+    pub fn start_log(&self, log: Log, store_ended: mpsc::Receiver<()>) -> io::Result<Arc<LogExecutor>> {
         let executor = Arc::new(LogExecutor::new(log, self.inbox.clone(), self.fatal.clone()));
         let for_log = executor.clone();
-        self.spawn_writer("log", move || for_log.drive())?;
+        self.spawn_writer("log", move || {
+            for_log.drive();
+            for_log.finish(store_ended.recv().is_ok());
+        })?;
         Ok(executor)
     }
 

@@ -55,6 +55,8 @@ pub struct Report {
     pub kind: Kind,
     /// The damage, in one line.
     pub cause: String,
+    /// See [`has_damage`](super::has_damage).
+    pub has_damage: bool,
     /// The applied index of the repaired store.
     pub applied: Index,
     /// The directory with the replaced files, if any were kept.

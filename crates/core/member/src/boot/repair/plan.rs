@@ -29,7 +29,7 @@ use crate::fault::ROLLBACK_CAUSE;
 use crate::files;
 use crate::history::{self, Lineage};
 use crate::ids::{Index, MemberId, Term};
-use crate::log::{Identity, Recovered};
+use crate::log::{Identity, Log, Recovered};
 use disk::Disk;
 use raft::{Entry, HardState};
 use store::{AcceptedMembers, Prefix, Roster, Settings, Survey};
@@ -38,6 +38,7 @@ use store::{AcceptedMembers, Prefix, Roster, Settings, Survey};
 pub struct Plan {
     pub kind: Kind,
     pub cause: String,
+    pub has_damage: bool,
     /// The contents of a new write-ahead log, if one is needed.
     pub log: Option<Recovered>,
     /// The part of the revision log that remains. Without one, the store starts empty or from a received snapshot.
@@ -59,6 +60,8 @@ pub type Decision = Result<Plan, Outcome>;
 
 /// What the files of a member prove.
 pub struct Evidence {
+    /// See [`has_damage`](super::has_damage).
+    pub has_damage: bool,
     log: Suffix,
     store: Survey,
     contents: Contents,
@@ -102,6 +105,12 @@ impl Evidence {
             return Err(Fault::corrupt(dirs::STORE, format!("{} has another history than {}", dirs::STORE, dirs::LOG)));
         }
 
+        let has_log = Log::exists(disk, dirs::LOG)?;
+        let has_store = files::list(disk, dirs::STORE)?.iter().flatten().any(|name| Survey::is_after(None, name));
+        let is_corrupt = (has_log && log.damage.is_some()) || (has_store && store.damage.is_some());
+        // The log of an id that was replaced is merely on an old volume.
+        let must_fit = has_log && has_store && !log.identity.is_some_and(|it| store.roster.is_removed(it.member_id));
+
         let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(Term(0)));
         // An older build leaves the record in place when it runs, and may have acknowledged more since.
         let stop = stop.filter(|stop| stop.is_current(store.applied.0, term.max(store.applied.1)));
@@ -127,7 +136,9 @@ impl Evidence {
             Some(term) => verify_image(disk, (log.base, term))?.ok().filter(|image| !contents.refuses(image)),
             None => None,
         };
+        let fits = log.damage.is_none() && store.prefix.as_ref().is_some_and(|prefix| log.continues(prefix.applied));
         Ok(Evidence {
+            has_damage: is_corrupt || (must_fit && !fits),
             log,
             store,
             contents,
@@ -270,7 +281,7 @@ impl Evidence {
             assert!(proof.is_none(), "a repair that may lose writes never makes the replaced files redundant");
         }
 
-        let dropped = std::mem::take(&mut self.dropped);
+        let (dropped, has_damage) = (std::mem::take(&mut self.dropped), self.has_damage);
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
             // The new log must never be opened as a member of the old cluster, not even after a crash.
@@ -280,6 +291,7 @@ impl Evidence {
         Ok(Ok(Plan {
             kind,
             cause,
+            has_damage,
             log,
             prefix,
             commit,

@@ -193,6 +193,33 @@ fn a_store_that_loses_its_end_after_an_orderly_stop_is_reported() {
 }
 
 #[test]
+fn an_orderly_stop_proves_nothing_about_a_crash_of_the_next_run() {
+    let disk = disk_with(&PLAIN.files(), 1);
+    drop(open(&disk));
+
+    let crashed = open(&disk_with(&cut_at_value(&read(&disk, "member"), dirs::STORE, 50), 1));
+    assert!(crashed.lost_store_end.is_none() && crashed.store.stats().torn_bytes > 0);
+}
+
+#[test]
+fn a_log_that_is_missing_altogether_is_no_sign_of_a_failing_disk() {
+    let has_damage = |files: &Files| boot::repair::has_damage(&disk_with(files, 1));
+    let without = |dir| {
+        let mut files = PLAIN.files();
+        files.retain(|path, _| disk::parent(path) != dir);
+        files
+    };
+    assert!(!has_damage(&PLAIN.files()));
+
+    for (dir, other) in [(dirs::STORE, dirs::LOG), (dirs::LOG, dirs::STORE)] {
+        assert!(!has_damage(&without(dir)), "{dir} is missing");
+        assert!(has_damage(&flip_value(&PLAIN.files(), dir, 30)), "{dir} is corrupt");
+        assert!(has_damage(&flip_value(&without(dir), other, 30)), "{dir} is missing, and {other} is corrupt");
+    }
+    assert!(has_damage(&cut_at_value(&PLAIN.files(), dirs::LOG, 30)), "the log has lost applied entries");
+}
+
+#[test]
 fn a_refused_start_leaves_the_evidence_of_a_cut_log_for_salvage() {
     let files = cut_at_value(&Damage::Delete.apply(&SOLE.files(), dirs::STOPPED), dirs::LOG, LAST);
     let files = flip_value(&files, dirs::STORE, 30);

@@ -44,7 +44,11 @@ fn syncs(executor: &LogExecutor) -> u64 {
 /// Closes the executor and lets the log thread drain it. Returns the indexes on disk.
 fn drain(executor: Arc<LogExecutor>, disk: &SimDisk) -> Vec<u64> {
     executor.close();
-    thread::spawn(move || executor.drive()).join().unwrap();
+    let run = move || {
+        executor.drive();
+        executor.finish(true);
+    };
+    thread::spawn(run).join().unwrap();
     let (_, recovered) = Log::open(disk, DIR, SEGMENT_BYTES).unwrap();
     recovered.entries.iter().map(|entry| entry.index.0).collect()
 }

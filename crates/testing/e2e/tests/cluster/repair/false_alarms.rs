@@ -1,10 +1,15 @@
 //! A protection causes no outage and no false alarm where nothing is lost.
 
-use super::support::{IN_DOUBT, WAITING, expect_refusal, expect_values, fill, put, tear_unacknowledged_write};
+use super::support::{
+    IN_DOUBT, WAITING, expect_refusal, expect_values, fill, flip, put, rebuilds, tear_unacknowledged_write,
+};
 use crate::SHORT;
 use crate::records::mark;
+use crate::rejoin::{REJOIN, expect_voter, wipe};
+use proto::etcdserverpb::DeleteRangeRequest;
 use rustix::io::Errno;
-use testkit::damage;
+use std::io::Write;
+use testkit::damage::{self, Log};
 use testkit::{Cluster, Member, command, http1, ours, until};
 
 /// The report in one line, whatever the exit code is.
@@ -46,6 +51,72 @@ async fn a_member_that_was_killed_with_a_full_disk_votes_at_once() {
     (0..2).for_each(|number| cluster.members[number].start());
     put(&cluster.members[1], "later").await;
     assert!(!mark(&cluster.members[1]).await.contains(IN_DOUBT));
+}
+
+/// Checks the log, `doctor`, and the metric of the alert.
+async fn expect_no_suspicion(member: &Member) {
+    assert!(!mark(member).await.contains("may be failing"));
+    assert!(!has_finding(member, "repaired"));
+
+    let metrics = http1::get(member.client_port, "/metrics").await.text();
+    let times: Vec<_> = metrics.lines().filter(|line| line.starts_with("quorate_last_repair")).collect();
+    assert!(!times.is_empty() && times.iter().all(|line| line.ends_with(" 0")), "{times:?}");
+}
+
+#[tokio::test]
+async fn a_stop_with_a_disk_that_filled_during_a_deletion_casts_no_suspicion_on_it() {
+    let mut cluster = Cluster::plan("alarm-deletion", 1, &[]);
+    let disk = cluster.members[0].slow_disk();
+    cluster.start_all();
+    fill(&cluster).await;
+    let member = &mut cluster.members[0];
+
+    disk.fail_writes(&member.data.join("member/store"), Errno::NOSPC);
+    let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
+    // The store may reach the full disk before the response, or after it.
+    drop(member.client().delete(all).await);
+    member.logged("no space left on device").await;
+    assert!(member.terminate().await.log.contains("stopping with a full disk"));
+    disk.release();
+
+    // A large deletion takes several writes, so a part of it has reached the disk.
+    let file = damage::segments(&member.data, Log::Revisions).pop().expect("a segment");
+    std::fs::File::options().append(true).open(file).unwrap().write_all(&[7; 10]).unwrap();
+    member.start();
+    put(member, "later").await;
+    member.logged("the end of the revision log was torn").await;
+    expect_no_suspicion(member).await;
+}
+
+#[tokio::test]
+async fn a_replaced_volume_casts_no_suspicion_on_the_disk_but_damage_does() {
+    let mut cluster = Cluster::start("alarm-volume", 3, &REJOIN).await;
+    fill(&cluster).await;
+    cluster.make_leader(0).await;
+
+    let old = wipe(&mut cluster, 2).await;
+    cluster.members[2].start();
+    expect_voter(&cluster, 2, old).await;
+    await_metric(&cluster.members[2], "quorate_recorded_repairs{kind=\"rejoin\"} 1").await;
+    expect_no_suspicion(&cluster.members[2]).await;
+
+    // Only the volume of the revision log is new.
+    let old = cluster.id(1).await;
+    let member = &mut cluster.members[1];
+    member.terminate().await;
+    damage::wipe(&member.data.join("member/store"));
+    member.start();
+    expect_values(member).await;
+    assert_eq!(rebuilds(member, 1).await, ["store-from-log"]);
+    expect_no_suspicion(member).await;
+
+    member.terminate().await;
+    flip(member, Log::Revisions, 10);
+    damage::segments(&member.data, Log::WriteAhead).iter().for_each(|file| damage::cut(file, 0));
+    member.start();
+    expect_voter(&cluster, 1, old).await;
+    cluster.members[1].logged("its disk may be failing").await;
+    assert!(has_finding(&cluster.members[1], "repaired"));
 }
 
 #[tokio::test]

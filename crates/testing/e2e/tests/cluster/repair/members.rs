@@ -1,6 +1,6 @@
 //! Repairs in a cluster of three that need no snapshot.
 
-use super::support::{expect_refusal, expect_values, fill, flip, repairs};
+use super::support::{expect_refusal, expect_values, fill, flip, rebuilds, repairs};
 use crate::SHORT;
 use testkit::Cluster;
 use testkit::damage::{self, Log};
@@ -79,15 +79,15 @@ mod timed {
             damage::wipe(&volume);
             member.start();
             expect_values(member).await;
-            assert_eq!(repairs(member, count).await.len(), count);
+            assert_eq!(rebuilds(member, count).await.len(), count);
         }
-        assert_eq!(repairs(member, 2).await, ["store-from-log", "rejoin"]);
+        assert_eq!(rebuilds(member, 2).await, ["store-from-log", "rejoin"]);
 
         // The log of the old id is mounted again, beside the store of its successor.
         member.terminate().await;
         damage::copy(&unmounted, &wal);
         member.start();
         expect_values(member).await;
-        assert_eq!(repairs(member, 3).await, ["store-from-log", "rejoin", "rejoin"]);
+        assert_eq!(rebuilds(member, 3).await, ["store-from-log", "rejoin", "rejoin"]);
     }
 }

@@ -1,6 +1,6 @@
 //! A single member, and the reports of a repair.
 
-use super::support::{doctor, expect_refusal, expect_values, fill, flip, repairs};
+use super::support::{doctor, expect_refusal, expect_values, fill, flip, rebuilds, repairs};
 use testkit::damage::{self, Log};
 use testkit::{Cluster, Member, command, http1, ours};
 use tokio::net::UnixDatagram;
@@ -124,7 +124,8 @@ async fn both_logs_are_repaired_with_a_wal_dir() {
     flip(member, Log::WriteAhead, 10);
     member.start();
     expect_values(member).await;
-    assert_eq!(repairs(member, 2).await, ["store-from-log", "wal"]);
+    assert_eq!(rebuilds(member, 1).await, ["store-from-log"]);
+    assert_eq!(repairs(member, 1).await, ["wal"]);
     assert!(disk::is_same_directory(&member.data.join("member/log"), &wal.join("log")));
 }
 

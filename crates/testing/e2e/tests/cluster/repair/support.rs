@@ -59,11 +59,19 @@ pub async fn expect_values(member: &mut Member) {
     assert!(kvs.iter().map(|kv| kv.value.clone()).eq((0..KEYS).map(value)), "{} has other values", member.name);
 }
 
-/// Waits until its log has at least `count` repairs. Returns the kinds of all of them.
+/// Waits until its log has at least `count` repairs of damage. Returns the kinds of all of them.
 pub async fn repairs(member: &Member, count: usize) -> Vec<String> {
-    const REPAIRED: &str = "repaired the data of this member; its disk may be failing";
-    first_records(member, REPAIRED, count).await;
-    let records = records(&mark(member).await, REPAIRED);
+    kinds(member, "repaired the data of this member; its disk may be failing", count).await
+}
+
+/// Like [`repairs`], for those that have found no damage.
+pub async fn rebuilds(member: &Member, count: usize) -> Vec<String> {
+    kinds(member, "repaired the data of this member; it was missing or outdated, and no file was damaged", count).await
+}
+
+async fn kinds(member: &Member, message: &str, count: usize) -> Vec<String> {
+    first_records(member, message, count).await;
+    let records = records(&mark(member).await, message);
     records.iter().map(|record| record["kind"].as_str().expect("a kind").to_owned()).collect()
 }
 
