@@ -15,6 +15,8 @@ x-member: &member
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
+  # A member that stops gives its requests up to 10 seconds, which is all that the default allows.
+  stop_grace_period: 30s
   healthcheck:
     # The image has no shell. Once authentication is enabled, this needs ETCDCTL_USER in the environment.
     test: [CMD, etcdctl, endpoint, health]

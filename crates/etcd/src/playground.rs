@@ -32,7 +32,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval at which members are polled for the first leader. HTTP offers no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a member may take to shut down gracefully.
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause before an automatic restart. A command that deletes the data finishes meanwhile.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// After a restart, the cluster is expected to be available within this time.

@@ -91,9 +91,11 @@ impl Server {
         self.state.borrow().failure.clone()
     }
 
-    /// Transfers leadership, lets requests finish, and releases all threads, ports and locks. This needs no quorum and no
-    /// free disk space, but waits for a disk that hangs, and for a hash of the history that has begun, as one does after
-    /// an import. If this future is dropped, the shutdown continues in the background.
+    /// Transfers leadership, gives accepted requests up to 10 seconds to finish, and releases all threads, ports and
+    /// locks. Watches, renewals and waits for locks end at once. This needs no quorum and no free disk space, but waits
+    /// for a disk that hangs, and for a hash of the history that has begun, as one does after an import.
+    ///
+    /// If this future is dropped, the shutdown continues in the background.
     ///
     /// # Errors
     /// If the member has failed, before or during the shutdown. Its resources are released in that case too.

@@ -37,6 +37,9 @@ pub struct Config {
     pub streams_max: u32,
 }
 
+/// Undelivered output up to this size may consist of pings and the frames of a shutdown.
+const CONTROL_BYTES: usize = 1024;
+
 /// The steps of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shutdown {
@@ -94,6 +97,8 @@ pub struct Connection {
     writable: VecDeque<StreamId>,
     queued_bytes: usize,
     progress: u64,
+    /// The data of lasting streams since the last data of another one.
+    lasting_bytes: usize,
 }
 
 enum Role {
@@ -156,6 +161,7 @@ impl Connection {
             writable: VecDeque::new(),
             queued_bytes: 0,
             progress: 0,
+            lasting_bytes: 0,
         }
     }
 
@@ -183,6 +189,36 @@ impl Connection {
             self.go_away(U31_MAX, Reason::NO_ERROR, "");
             self.output.frame(kind::PING, 0, 0, &[&SHUTDOWN_PING]);
         }
+    }
+
+    /// Refuses further requests, and tells the peer which was the last. A shutdown does so by itself when the peer has
+    /// answered its PING.
+    pub fn refuse_requests(&mut self) {
+        if self.shutdown == Shutdown::Announced && self.failure.is_none() {
+            self.shutdown = Shutdown::After(self.last_processed());
+            self.go_away(self.last_processed(), Reason::NO_ERROR, "");
+        }
+    }
+
+    /// Marks a stream that has no end of its own, such as a subscription.
+    pub fn set_lasting(&mut self, id: StreamId) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.is_lasting = true;
+        }
+    }
+
+    /// Whether a stream is open that is not lasting. Takes time linear in the others.
+    pub fn has_requests(&self) -> bool {
+        self.streams.values().any(|stream| !stream.is_lasting)
+    }
+
+    /// Whether the peer still lacks data of such a stream, which may be closed. `undelivered_bytes` of the output that
+    /// was taken have not reached it.
+    pub fn has_undelivered_response(&self, undelivered_bytes: usize) -> bool {
+        // Framing and encryption at most double the data that has followed the last response.
+        let later_bytes = self.lasting_bytes.saturating_mul(2).saturating_add(CONTROL_BYTES);
+        self.output.unsent_bytes() + undelivered_bytes > later_bytes
+            || self.streams.values().any(|stream| !stream.is_lasting && !stream.queue.is_empty())
     }
 
     /// Whether a graceful shutdown is complete. The caller sends the remaining output and closes the socket.

@@ -63,6 +63,8 @@ pub struct Stream {
     pub is_abandoned: bool,
     /// The stream has its whole receive window, although the initial window was narrowed.
     pub is_widened: bool,
+    /// The stream has no end of its own.
+    pub is_lasting: bool,
     pub turn: Turn,
 }
 
@@ -85,6 +87,7 @@ impl Stream {
             is_scheduled: false,
             is_abandoned: false,
             is_widened: false,
+            is_lasting: false,
             turn: Turn::None,
         }
     }

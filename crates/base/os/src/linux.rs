@@ -20,7 +20,7 @@ use std::fs::{self, File};
 use std::io::{self, IoSliceMut, Write};
 use std::mem::MaybeUninit;
 use std::num::NonZeroU64;
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
@@ -61,6 +61,15 @@ pub fn read_to_vec(file: &File, offset: u64, len: usize, out: &mut Vec<u8>, may_
     // SAFETY: the kernel has initialized the first `count` bytes of the spare capacity.
     unsafe { out.set_len(out.len() + count) };
     Ok(count)
+}
+
+/// The bytes that were written to a TCP socket, and that its peer has not acknowledged. 0 if that is unknown.
+#[allow(unsafe_code, reason = "neither std nor rustix wraps SIOCOUTQ")]
+pub fn unacknowledged_bytes(socket: BorrowedFd<'_>) -> usize {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: the descriptor is open, and this request, which is SIOCOUTQ for sockets, writes one int.
+    let status = unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
+    if status == 0 { usize::try_from(bytes).unwrap_or(0) } else { 0 }
 }
 
 /// Starts reading bytes into the page cache, and does not wait for them.

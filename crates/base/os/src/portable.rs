@@ -8,12 +8,17 @@ use std::fs::File;
 use std::io;
 use std::net::IpAddr;
 use std::num::NonZeroU64;
+use std::os::fd::BorrowedFd;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 
 /// The file grows, but no space is reserved.
 pub fn allocate(file: &File, _present: u64, len: u64) -> io::Result<()> {
     file.set_len(len)
+}
+
+pub fn unacknowledged_bytes(_socket: BorrowedFd<'_>) -> usize {
+    0
 }
 
 pub fn read_cached(_file: &File, _offset: u64, _buffer: &mut [u8]) -> io::Result<usize> {

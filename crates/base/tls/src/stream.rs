@@ -107,7 +107,8 @@ impl Stream {
         self.socket()?.local()
     }
 
-    fn socket(&self) -> Option<&Socket> {
+    /// The socket below the encryption.
+    pub fn socket(&self) -> Option<&Socket> {
         match self {
             Stream::Plain(socket) => Some(socket),
             Stream::Tls(encrypted) => encrypted.tls.get_ref().0.socket(),

@@ -20,6 +20,11 @@ pub struct Method {
 }
 
 impl Method {
+    /// Whether it is a stream that has no end of its own. A server that stops does not wait for it.
+    pub fn is_lasting(&self) -> bool {
+        self.server_streaming && ![path::RANGE_STREAM, path::SNAPSHOT].contains(&self.path)
+    }
+
     /// One request, one response.
     const fn unary(service: &'static str, name: &'static str, path: &'static str) -> Self {
         Self { service, name, client_streaming: false, server_streaming: false, path }

@@ -7,7 +7,7 @@ use clap::ArgMatches;
 use cmdline::flag::{Flag, Kind};
 use cmdline::spec::CommandSpec;
 use grpc::Limits;
-use net::{Edge, Endpoint, TlsAcceptor, TlsMode, descriptors, shutdown_signal};
+use net::{Edge, Endpoint, TlsAcceptor, TlsMode, descriptors, drain, shutdown_signal};
 use proxy::{Profiles, Proxy, Registration, Settings};
 use quorate::program::bind;
 use quorate::program::notify;
@@ -64,8 +64,6 @@ pub const DEBUG: Flag = Flag::switch("debug", "log at the level debug");
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// grpc-go's limit on a request, which etcd's proxy has.
 const REQUEST_BYTES_MIN: usize = 4 << 20;
-/// How long calls in flight may take to finish at shutdown.
-const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub const COMMAND: CommandSpec =
     CommandSpec::new("grpc-proxy <subcommand>", "Serve the gRPC API in front of the members").subcommands(&[START]);
@@ -156,7 +154,7 @@ pub async fn run(matches: &ArgMatches, mut signals: Signals) -> Result<SignalKin
         ))),
         proxy.maintain(shutdown_signal(stopped)),
     );
-    let _ = tokio::time::timeout(DRAIN_TIMEOUT, stop.closed()).await;
+    let _ = tokio::time::timeout(drain::TIMEOUT, stop.closed()).await;
     tracing::info!(address, "stop listening gRPC proxy client requests");
     Ok(signal)
 }

@@ -15,21 +15,21 @@ use api::Protocols;
 use config::{Config, Discovery, InitialCluster};
 use disk::OsDisk;
 use futures_util::future::{FusedFuture, FutureExt};
-use net::{Edge, TlsAcceptor};
+use net::{Edge, TlsAcceptor, drain};
 use node::events::{Event, Kind};
 use node::{Handle, OnHalt, Running, tasks};
 use os::threads::{self, guarded};
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 use store::roster::Member;
 use syntax::{Url, url};
 use telemetry::audit;
 use tokio::sync::watch;
 
-/// How long in-flight requests may take to finish at shutdown.
-const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long in-flight requests may take to finish if the member has failed or was removed. Its writes cannot succeed.
+const FAILED_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the remaining clients then have to receive the "server stopped" error.
 const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -290,7 +290,18 @@ async fn shut_down(
     }
     stop.send_replace(true);
     if is_graceful {
-        let _ = tokio::time::timeout(DRAIN_TIMEOUT, stop.closed()).await;
+        let began = Instant::now();
+        running.handle.begin_drain();
+        let timeout = if had_failed { FAILED_DRAIN_TIMEOUT } else { drain::TIMEOUT };
+        tokio::select! {
+            _ = tokio::time::timeout(timeout, stop.closed()) => {}
+            () = failed(state), if !had_failed => {}
+        }
+
+        // The member has remained a voter, and may have won an election meanwhile.
+        if running.handle.elected_since(began) && running.handle.leads() && state.borrow().failure.is_none() {
+            transfer_leadership(&running.handle).await;
+        }
     }
     // Requests that were still waiting now fail with "server stopped".
     let mut logs_closed = pin!(running.stop().fuse());

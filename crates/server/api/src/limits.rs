@@ -11,7 +11,7 @@ pub(crate) fn client_limits(settings: &Settings) -> Limits {
         streams_max: settings.max_concurrent_streams,
         keepalive_interval: settings.keepalive.0,
         keepalive_timeout: settings.keepalive.1,
-        // The call that removes this member ends its own connection, and must still get its response.
+        // A call that outlasts the stop must still get its error, and the call that removes this member its response.
         stop_timeout: Limits::default().stop_timeout + settings.request_timeout,
         ..Limits::default()
     }

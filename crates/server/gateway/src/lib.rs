@@ -115,6 +115,9 @@ impl Gateway {
             Err(failure) => error_response(&failure),
         };
         warnings.add_headers(&mut response);
+        if method.is_lasting() {
+            response.extensions_mut().insert(net::drain::Lasting);
+        }
         response
     }
 

@@ -223,6 +223,8 @@ pub(crate) fn take_front(buffer: &mut BytesMut, bytes: usize) -> BytesMut {
     if bytes < buffer.len() { buffer.split_to(bytes) } else { std::mem::take(buffer) }
 }
 
+impl net::drain::Undelivered for Pipe {}
+
 impl AsyncRead for Pipe {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.0.with(|state| {

@@ -3,6 +3,7 @@
 use crate::failure::{Failure, INVALID_ARGUMENT};
 use crate::objects::INCOMPLETE_BYTES_MIN;
 use crate::response::error_response;
+use crate::routes;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
@@ -18,11 +19,14 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use hyper::upgrade::{self, OnUpgrade};
 use hyper_util::rt::TokioIo;
+use net::drain::{self, Stopped};
 use net::page::{Body, full_body};
+use net::shutdown_signal;
 use net::turn::take_turns;
+use proto::methods;
 use sha1::{Digest, Sha1};
 use std::pin::pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Poll;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
@@ -91,9 +95,9 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
     HeaderValue::from_str(&format!("Bearer {}", token.trim())).ok()
 }
 
-/// Returns when the call has ended or the client has closed the WebSocket.
+/// Returns when the call has ended or the client has closed the WebSocket, or when the server stops and owes no response.
 async fn serve<F: Future<Output = Response<Body>>>(
-    head: http::request::Parts,
+    mut head: http::request::Parts,
     upgraded: OnUpgrade,
     json_bytes_max: usize,
     call: impl FnOnce(Request<Body>) -> F,
@@ -113,10 +117,21 @@ async fn serve<F: Future<Output = Response<Body>>>(
     let (mut outgoing, incoming) =
         WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await.split();
     let mut incoming = within_allowance(incoming, &buffered);
+
+    let stopped = head.extensions.remove::<Stopped>();
+    let is_lasting = routes::find(head.uri.path()).is_some_and(methods::Method::is_lasting);
+    let is_awaited = AtomicBool::new(false);
+    let stopping = async {
+        let Some(Stopped(stopped)) = &stopped else { return std::future::pending().await };
+        shutdown_signal(stopped.clone()).await;
+        drain::until_idle(|| is_awaited.load(Ordering::Relaxed)).await;
+    };
+
     let (chunks, received) = mpsc::channel(1);
     let reading = async {
         while let Some(message) = incoming.next().await {
             if message.is_text() || message.is_binary() {
+                is_awaited.store(!is_lasting, Ordering::Relaxed);
                 let _not_needed = chunks.send(message.into_data()).await;
             }
         }
@@ -165,6 +180,7 @@ async fn serve<F: Future<Output = Response<Body>>>(
     tokio::select! {
         () = reading => {}
         _closed = answering => {}
+        () = stopping => {}
     }
 }
 

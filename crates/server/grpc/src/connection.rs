@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http2::{Event, StreamId};
+use net::drain::Undelivered;
 use net::inline_poll::is_polling_inline;
 use net::turn;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::exchange::exchange;
 use super::executor::Executor;
+use super::patience::Patience;
 use super::request_memory::Account;
 use super::shared::{Shared, Stream};
 use super::socket::Socket;
@@ -45,9 +47,11 @@ const SLOW_UPLOAD_BYTES: usize = 16 * 1024;
 const SLOW_UPLOAD_TIME: Duration = Duration::from_millis(500);
 /// How long the final frames of a connection may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The interval at which a shutdown checks for undelivered responses. The kernel does not report their delivery.
+const DELIVERY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Serves one connection until the client disconnects or violates the protocol, or until `stop` resolves and the calls
-/// in flight have finished or timed out.
+/// in flight have finished or timed out. [Lasting](super::Outbound::set_lasting) calls are not awaited.
 ///
 /// `first` holds the part of the preface that was already read from `stream`.
 pub async fn serve_connection<I, S>(
@@ -57,7 +61,7 @@ pub async fn serve_connection<I, S>(
     limits: Limits,
     stop: impl Future<Output = ()>,
 ) where
-    I: AsyncRead + AsyncWrite + Unpin,
+    I: AsyncRead + AsyncWrite + Undelivered + Unpin,
     S: Service,
 {
     let mut http2 = http2::Connection::server(http2::Config {
@@ -90,11 +94,9 @@ pub async fn serve_connection<I, S>(
         () = &mut watchdog => return,
     };
     if is_stopping {
-        shared.lock().http2.shut_down();
         // Calls that are still running after the timeout are dropped with the connection.
-        if timeout(limits.stop_timeout, poll_fn(|context| connection.poll(context))).await.is_err() {
-            return;
-        }
+        let _ended = Box::pin(timeout(limits.stop_timeout, connection.drain())).await;
+        return;
     }
     drop(connection);
     // The final frames, such as a GOAWAY, may not reach a client that is gone or does not read.
@@ -139,10 +141,47 @@ struct Connection<'a, I, B, F> {
 
 impl<I, B, F> Connection<'_, I, B, F>
 where
-    I: AsyncRead + AsyncWrite + Unpin,
+    I: AsyncRead + AsyncWrite + Undelivered + Unpin,
     B: FnMut(&mut Shared, StreamId, bool, usize) -> Option<F>,
     F: Future<Output = ()>,
 {
+    /// Shuts down gracefully. Returns when the client has all responses, without waiting for one that is idle.
+    async fn drain(&mut self) -> io::Result<()> {
+        self.shared.lock().http2.shut_down();
+        let mut patience = Patience::new();
+        let mut is_finished = false;
+
+        // Usually the client closes the connection, which ends the loop with an error.
+        while patience.lasts(self.shared, self.socket.stream().undelivered_bytes()) {
+            let polled = poll_fn(|context| if is_finished { self.poll_closed(context) } else { self.poll(context) });
+            if let Ok(ended) = timeout(DELIVERY_INTERVAL, polled).await {
+                ended?;
+                is_finished = true;
+            }
+        }
+
+        // The last frames get one attempt, because a client that does not read must not delay the shutdown.
+        self.shared.lock().http2.refuse_requests();
+        poll_fn(|context| {
+            if self.socket.poll_write(context, &mut self.shared.lock().http2)?.is_ready() {
+                let _ = self.socket.poll_shutdown(context)?;
+            }
+            Poll::Ready(Ok(()))
+        })
+        .await
+    }
+
+    /// Ends the output, and discards some input.
+    fn poll_closed(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.socket.poll_shutdown(context))?;
+        ready!(self.socket.poll_read(context, |input| {
+            *input = &[];
+            Ok(false)
+        }))?;
+        self.shared.lock().last_input = Instant::now();
+        Poll::Ready(Ok(()))
+    }
+
     /// Works in rounds: reads all requests, polls all calls that can make progress, and writes all responses at once.
     /// Returns `Ready` when the connection has ended.
     ///

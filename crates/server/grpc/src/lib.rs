@@ -22,6 +22,7 @@ mod executor;
 mod limits;
 mod message;
 mod metadata;
+mod patience;
 mod plain;
 mod request_memory;
 mod shared;

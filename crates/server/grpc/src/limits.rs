@@ -46,7 +46,7 @@ impl Default for Limits {
             keepalive_interval: Duration::from_secs(2 * 60 * 60),
             keepalive_timeout: Duration::from_secs(20),
             handshake_timeout: Duration::from_secs(30),
-            stop_timeout: Duration::from_secs(2),
+            stop_timeout: net::drain::TIMEOUT,
             unsent_bytes_max: unread_bytes_max(),
             partial_bytes_max: 256 * 1024 * 1024,
             calls: &CALLS,

@@ -58,6 +58,9 @@ pub(super) async fn exchange<S: Service>(service: &S, mut head: Parts, stream: &
     let announced = head.headers.remove(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     let body = RequestBody { stream: stream.clone(), is_end: false, missing_bytes: announced.unwrap_or(0) };
     let (mut head, mut content) = service.plain(Request::from_parts(head, body.boxed_unsync())).await.into_parts();
+    if head.extensions.get::<net::drain::Lasting>().is_some() {
+        stream.with(|shared, id| shared.http2.set_lasting(id));
+    }
     if let Some(length) = content.size_hint().exact() {
         head.headers.insert(CONTENT_LENGTH, length.into());
     }

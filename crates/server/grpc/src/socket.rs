@@ -109,6 +109,11 @@ impl<I: AsyncRead + AsyncWrite + Unpin> Socket<I> {
         Poll::Ready(Ok(()))
     }
 
+    /// The underlying stream.
+    pub fn stream(&self) -> &I {
+        &self.stream
+    }
+
     /// Ends the output.
     pub fn poll_shutdown(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)

@@ -126,6 +126,11 @@ fn poll_turn(context: &mut Context<'_>) -> Poll<()> {
 pub struct Outbound(pub(super) Stream);
 
 impl Outbound {
+    /// Marks a call that has no end of its own. A shutdown of the connection does not wait for it.
+    pub fn set_lasting(&self) {
+        self.0.with(|shared, id| shared.http2.set_lasting(id));
+    }
+
     /// Waits until all queued data fits into the client's window. A handler that calls this before each message buffers
     /// at most one message for a client that does not read. The first call sends the response headers.
     pub async fn ready(&self) -> Result<(), Status> {

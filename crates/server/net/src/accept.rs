@@ -7,7 +7,7 @@ use super::protocol::{Accepted, TlsMode, detect};
 use super::rejected::Rejections;
 use crate::connections::{Pool, Slot};
 use crate::edge::Edge;
-use crate::hidden;
+use crate::{drain, hidden};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -71,14 +71,14 @@ pub async fn accept<F, S>(
         let is_hidden = is_hidden.as_ref().filter(|is_hidden| *is_hidden.borrow()).cloned();
         let dispatched = edge.serve(socket, move |mut socket| async move {
             if let Some(is_hidden) = is_hidden {
-                let admitted = slot.unless_evicted(Box::pin(hidden::admit(socket, is_hidden)).as_mut()).await;
-                let Some(Some(admitted)) = admitted else { return };
+                let mut admitting = Box::pin(unless_stopped(&stopped, hidden::admit(socket, is_hidden)));
+                let Some(Some(Some(admitted))) = slot.unless_evicted(admitting.as_mut()).await else { return };
                 socket = admitted;
             }
             let (tls_mode, rejections): &(TlsMode, Rejections) = &shared;
             let detected = {
-                let detecting = pin!(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections, at)));
-                slot.unless_evicted(detecting).await
+                let detecting = tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections, at));
+                slot.unless_evicted(Box::pin(unless_stopped(&stopped, detecting)).as_mut()).await.flatten()
             };
             match detected {
                 Some(Ok(Ok(accepted))) => {
@@ -87,13 +87,26 @@ pub async fn accept<F, S>(
                     serve(accepted, slot, stopped).await;
                 }
                 Some(Ok(Err(rejected))) => rejections.log(&rejected),
-                // The connection timed out or was evicted.
+                // The connection timed out or was evicted, or the server stops.
                 Some(Err(_)) | None => {}
             }
         });
         if let Err(error) = dispatched {
             tracing::warn!(%error, "cannot move a client connection to an edge thread");
         }
+    }
+}
+
+/// Runs a step that precedes the first request of a connection. A stop treats that connection as an idle one.
+async fn unless_stopped<T>(stopped: &watch::Receiver<bool>, step: impl Future<Output = T>) -> Option<T> {
+    let given_up = async {
+        shutdown_signal(stopped.clone()).await;
+        tokio::time::sleep(drain::IDLE_TIMEOUT).await;
+    };
+    tokio::select! {
+        biased;
+        done = step => Some(done),
+        () = given_up => None,
     }
 }
 

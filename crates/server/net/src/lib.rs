@@ -13,6 +13,7 @@ mod acceptor;
 pub mod connections;
 pub mod descriptors;
 mod dial;
+pub mod drain;
 mod edge;
 mod hidden;
 pub mod http1;

@@ -118,7 +118,7 @@ pub struct Parts {
     pub extensions: [OnceLock<Box<dyn Any + Send + Sync>>; EXTENSIONS_MAX],
 }
 
-/// How far this member has come in removing itself.
+/// How far this member has come in removing itself, or in stopping.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Departure {
     /// It serves as usual.
@@ -128,6 +128,8 @@ pub enum Departure {
     Announced,
     /// It takes no new requests.
     Closing,
+    /// It takes no new requests, and stops when the accepted ones have ended. This is final.
+    Draining,
 }
 
 /// A reference that does not keep the member's state alive. The peer transport uses it, because the handle owns the
@@ -440,6 +442,9 @@ impl Handle {
     }
 
     fn timed_out(&self, started: Instant) -> Unavailable {
+        if *self.0.departure.borrow() == Departure::Draining {
+            return Unavailable::Stopped;
+        }
         if self.outage() == Some(Unavailable::Stalled) {
             return Unavailable::TimeoutStalled;
         }

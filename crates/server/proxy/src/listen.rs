@@ -9,11 +9,12 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use net::connections::{CLIENTS, METRICS};
-use net::{Accepted, Edge, Endpoint, accept, http1, shutdown_signal};
+use net::{Accepted, Edge, Endpoint, accept, drain, http1, shutdown_signal};
 use std::convert::Infallible;
 use std::io::Cursor;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 
@@ -27,7 +28,8 @@ pub async fn serve(endpoint: Endpoint, edge: &Edge, proxy: Arc<Proxy>, stopped: 
             let serving = pin!(async {
                 if accepted.is_http2 {
                     let flow = Flow::new(accepted.stream.peer().map(|address| address.ip()));
-                    let (service, stopped) = (Arc::new(Connection::new(proxy, flow)), shutdown_signal(stopped));
+                    let service = Arc::new(Connection::new(proxy, flow, stopped.clone()));
+                    let stopped = shutdown_signal(stopped);
                     grpc::serve_connection(accepted.stream, accepted.first, service, limits, stopped).await;
                 } else {
                     Box::pin(serve_pages(accepted, &proxy, Port::Clients, stopped)).await;
@@ -58,15 +60,23 @@ pub async fn serve_metrics(endpoint: Endpoint, edge: &Edge, proxy: Arc<Proxy>, s
 async fn serve_pages(accepted: Accepted, proxy: &Proxy, port: Port, stopped: watch::Receiver<bool>) {
     let (reader, writer) = tokio::io::split(accepted.stream);
     let stream = tokio::io::join(Cursor::new(accepted.first).chain(reader), writer);
+    let has_request = AtomicBool::new(false);
     let answer = service_fn(|request: http::Request<Incoming>| {
+        has_request.store(true, Ordering::Relaxed);
         let (head, _) = request.into_parts();
         async move { Ok::<_, Infallible>(pages::answer(proxy, head.method, head.uri, port).await) }
     });
     let mut builder = http1::builder(Limits::default().handshake_timeout);
     let connection = builder.title_case_headers(true).half_close(true).serve_connection(TokioIo::new(stream), answer);
+    let mut connection = pin!(connection);
+
     // Disconnects and protocol errors are not logged.
     tokio::select! {
+        _ended = connection.as_mut() => return,
+        () = shutdown_signal(stopped) => connection.as_mut().graceful_shutdown(),
+    }
+    tokio::select! {
         _ended = connection => {}
-        () = shutdown_signal(stopped) => {}
+        () = drain::until_idle(|| has_request.load(Ordering::Relaxed)) => {}
     }
 }

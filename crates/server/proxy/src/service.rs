@@ -11,9 +11,12 @@ use crate::{pages, renewals};
 use bytes::Bytes;
 use fair::Flow;
 use grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
+use net::{drain, shutdown_signal};
 use proto::methods::{self, METHODS, path};
 use quorate_client::internal::relay::Kind;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use telemetry::calls::CallMetrics;
 use tokio::sync::{Semaphore, watch};
 
@@ -21,6 +24,9 @@ use tokio::sync::{Semaphore, watch};
 const IN_FLIGHT_MAX: usize = 1024;
 /// The concurrent member lists of one connection.
 const LISTINGS_MAX: usize = 4;
+/// How long a proxy that stops still relays renewals, locks and campaigns. It cannot tell whether they wait or are about
+/// to be answered. The final status must precede the close of the connection.
+const LAST_ANSWERS_TIMEOUT: Duration = drain::IDLE_TIMEOUT.checked_div(2).unwrap();
 
 pub(crate) struct Connection {
     proxy: Arc<Proxy>,
@@ -32,10 +38,11 @@ pub(crate) struct Connection {
     listing: Semaphore,
     /// Has a receiver for each write whose response is held back at a member.
     unread_writes: watch::Sender<()>,
+    stopped: watch::Receiver<bool>,
 }
 
 impl Connection {
-    pub fn new(proxy: Arc<Proxy>, flow: Flow) -> Connection {
+    pub fn new(proxy: Arc<Proxy>, flow: Flow, stopped: watch::Receiver<bool>) -> Connection {
         let (in_flight, unread_writes) = (Semaphore::new(IN_FLIGHT_MAX), watch::Sender::new(()));
         Connection {
             proxy,
@@ -45,6 +52,22 @@ impl Connection {
             in_flight,
             listing: Semaphore::new(LISTINGS_MAX),
             unread_writes,
+            stopped,
+        }
+    }
+
+    /// Runs a call that may have no end of its own, until the proxy stops.
+    async fn until_stopped<T>(&self, path: &str, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+        let stopped = async {
+            shutdown_signal(self.stopped.clone()).await;
+            if matches!(path, path::LEASE_KEEP_ALIVE | path::LOCK | path::ELECTION_CAMPAIGN) {
+                tokio::time::sleep(LAST_ANSWERS_TIMEOUT).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            ended = call => ended,
+            () = stopped => Err(Status::new(Code::Unavailable, "grpc-proxy: the proxy is stopping")),
         }
     }
 
@@ -121,8 +144,15 @@ impl Service for Connection {
         outbound: Outbound,
     ) -> Result<(), Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
-        let ended =
-            self.serve_stream(METHODS[method.index], &metadata, Messages::new(inbound, outbound, &counted)).await;
+        let method = METHODS[method.index];
+        if method.is_lasting() {
+            outbound.set_lasting();
+        }
+
+        let ended = {
+            let served = pin!(self.serve_stream(method, &metadata, Messages::new(inbound, outbound, &counted)));
+            if method.is_lasting() { self.until_stopped(method.path, served).await } else { served.await }
+        };
         counted.end(Code::of(&ended) as u8);
         ended
     }

@@ -205,10 +205,12 @@ pub(crate) async fn respond(
     }
     let _counted = counts::watcher(&handle);
     let waiter = Waiter { handle, user, flow, filter, started, next, last: started, watch: None, _counted };
-    Ok(response::streamed(stream::try_unfold(Some(waiter), move |waiter| async move {
+    let mut response = response::streamed(stream::try_unfold(Some(waiter), move |waiter| async move {
         let Some(mut waiter) = waiter else { return Ok(None) };
         Ok(waiter.next_change().await?.map(|change| (change.to_json(), is_stream.then_some(waiter))))
-    })))
+    }));
+    response.extensions_mut().insert(net::drain::Lasting);
+    Ok(response)
 }
 
 /// A change needs its own revision and the previous one.
@@ -281,6 +283,7 @@ impl Waiter {
         loop {
             let response = tokio::select! {
                 response = watch.next() => response,
+                () = self.handle.until_closing() => None,
                 () = self.handle.until_streams_end() => None,
                 // Clients of version 2 resume a wait at their next endpoint.
                 () = self.handle.until_outage() => None,

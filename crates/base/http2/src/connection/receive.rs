@@ -142,8 +142,7 @@ impl Connection {
                 Ok(None)
             }
             Frame::Ping { payload: SHUTDOWN_PING, .. } if self.shutdown == Shutdown::Announced => {
-                self.shutdown = Shutdown::After(self.last_processed());
-                self.go_away(self.last_processed(), Reason::NO_ERROR, "");
+                self.refuse_requests();
                 Ok(None)
             }
             Frame::Ping { payload, .. } => Ok((payload == KEEPALIVE_PING).then_some(Event::Pong)),

@@ -67,6 +67,7 @@ impl Connection {
             stream.turn = Turn::None;
         }
         let bytes = prefix.len() + body.len();
+        self.lasting_bytes = if stream.is_lasting { self.lasting_bytes.saturating_add(bytes) } else { 0 };
         let window = window.min(self.peer_stream_window + stream.send_credit).clamp(0, PAYLOAD_BYTES_MAX as i64);
         if stream.queue.is_empty() && bytes <= window as usize {
             stream.send_credit -= bytes as i64;

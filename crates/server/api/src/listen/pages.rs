@@ -4,6 +4,7 @@ use super::uploads;
 use crate::client::Client;
 use crate::http::{Listener, Site, Transport, console};
 use crate::limits::client_limits;
+use ::http::header::UPGRADE;
 use ::http::{Request, Response};
 use bytes::Bytes;
 use fair::Flow;
@@ -13,6 +14,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use net::connections::Slot;
+use net::drain::{self, Lasting, Stopped, Undelivered};
 use net::http1::{self, HalfClose};
 use net::{Accepted, shutdown_signal};
 use node::Handle;
@@ -20,6 +22,7 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tls::Stream;
@@ -47,22 +50,32 @@ pub(super) async fn serve(
     // As with Go's server, HTTP/2 needs TLS.
     let is_http2 = is_http2 && stream.is_tls();
     let stream = Prefixed { first, stream, slot };
-    let (stop, stop_timeout) = (closing(listener, &handle, stopped), client_limits(handle.settings()).stop_timeout);
+    let stop = closing(listener, &handle, stopped.clone());
+    let stop_timeout = client_limits(handle.settings()).stop_timeout;
     let limits = Limits { serves_http: true, stop_timeout, streams_max: HTTP2_STREAMS_MAX, ..Limits::default() };
     if is_http2 {
         return Box::pin(grpc::serve_connection(stream, Bytes::new(), site, limits, stop)).await;
     }
     let half_close = HalfClose::default();
+    // Whether the latest request ends by itself. hyper closes a connection that is between two requests.
+    let is_awaited = Arc::new(AtomicBool::new(false));
     let answer = service_fn(|request: Request<Incoming>| {
         // As in etcd, a half-close cancels a call of the gateway. This includes the paths below `/v3beta/`.
         let may_wait = handle.settings().enable_v2 && v2::may_wait(request.uri());
         let is_call = ["/v3", console::API].iter().any(|prefix| request.uri().path().starts_with(prefix));
         half_close.allow(!may_wait && !is_call);
-        let site = site.clone();
+        is_awaited.store(true, Ordering::Relaxed);
+
+        let mut request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
+        if request.headers().contains_key(UPGRADE) {
+            request.extensions_mut().insert(Stopped(stopped.clone()));
+        }
+        let (site, is_awaited) = (site.clone(), is_awaited.clone());
         async move {
-            let mut request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
             let _turn = uploads::pace(&mut request, &site.client.flow);
-            Ok::<_, Infallible>(site.answer(request).await)
+            let response = site.answer(request).await;
+            is_awaited.store(response.extensions().get::<Lasting>().is_none(), Ordering::Relaxed);
+            Ok::<_, Infallible>(response)
         }
     });
     let head_timeout = if listener == Listener::Client { IDLE_TIMEOUT } else { limits.handshake_timeout };
@@ -76,7 +89,10 @@ pub(super) async fn serve(
         _ended = site.flow().scope(half_close.run(connection.as_mut(), |it| it.graceful_shutdown())) => {}
         () = stop => {
             connection.as_mut().graceful_shutdown();
-            let _ended = tokio::time::timeout(limits.stop_timeout, connection).await;
+            tokio::select! {
+                _ended = tokio::time::timeout(limits.stop_timeout, connection) => {}
+                () = drain::until_idle(|| is_awaited.load(Ordering::Relaxed)) => {}
+            }
         }
     }
 }
@@ -131,6 +147,12 @@ impl Prefixed {
             Poll::Ready(()) => Err(io::ErrorKind::ConnectionAborted.into()),
             Poll::Pending => Ok(Pin::new(&mut self.stream)),
         }
+    }
+}
+
+impl Undelivered for Prefixed {
+    fn undelivered_bytes(&self) -> usize {
+        self.stream.undelivered_bytes()
     }
 }
 

@@ -13,12 +13,14 @@ use futures_util::{FutureExt, StreamExt};
 use grpc::{Answer, Status};
 use net::ELEMENTS_INLINE_MAX;
 use node::shares::Length;
-use node::{Error, Handle};
+use node::{Error, Handle, Unavailable};
 use proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
     LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use std::iter::{from_fn, once};
+use std::pin::pin;
+use std::time::Duration;
 use store::Lease;
 use store::auth::Operation;
 
@@ -27,6 +29,9 @@ const BATCH_RENEWALS_MAX: usize = 64;
 const BATCHES_MAX: usize = 4;
 /// The peak memory per element of a list of leases or keys, without the key itself.
 const ELEMENT_BYTES: usize = 48;
+/// How long a member that stops still answers renewals. Some clients open a stream for each, and never repeat it. The
+/// final status must precede the close of the connection.
+pub(super) const LAST_RENEWALS_TIMEOUT: Duration = net::drain::IDLE_TIMEOUT.checked_div(2).unwrap();
 
 pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
@@ -55,6 +60,7 @@ pub(super) async fn keep_alive(
     let mut batches = FuturesOrdered::new();
     // The final status of the stream, set when no more requests can be read.
     let mut end = None;
+    let (mut closing, mut has_renewed) = (pin!(handle.until_closing()), false);
     loop {
         // On a follower, each forwarded renewal occupies a connection to the leader.
         let (batches_max, renewals_max) = if handle.leads() { (BATCHES_MAX, BATCH_RENEWALS_MAX) } else { (1, 1) };
@@ -79,7 +85,9 @@ pub(super) async fn keep_alive(
                     outbound.send(response)?;
                 }
                 outcome.map_err(|error| status_of(&error))?;
+                has_renewed = true;
             }
+            () = &mut closing, if end.is_none() && has_renewed => end = Some(Err(status_of(&Unavailable::Stopped.into()))),
             else => return end.unwrap_or(Ok(())),
         }
     }

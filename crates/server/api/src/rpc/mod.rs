@@ -54,8 +54,8 @@ use bytes::Bytes;
 use failover::{Failover, Retries};
 use gate::{Gate, Pending};
 use grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
-use node::Handle;
 use node::access::{Access, Credentials};
+use node::{Handle, Unavailable};
 use proto::methods::{METHODS, path};
 use std::pin::Pin;
 use store::Refusal;
@@ -237,6 +237,15 @@ impl Router {
     }
 }
 
+/// Resolves when a lasting stream must end, because the member stops or leaves. The handler of renewals ends earlier,
+/// unless it still has some to answer.
+async fn until_cut_off(handle: &Handle, path: &str) {
+    handle.until_closing().await;
+    if path == path::LEASE_KEEP_ALIVE {
+        tokio::time::sleep(lease::LAST_RENEWALS_TIMEOUT).await;
+    }
+}
+
 /// The credentials of a call. The certificate of a gateway does not identify the gateway's clients.
 fn credentials<'a>(metadata: &'a Metadata, client: &'a Client) -> Credentials<'a> {
     match (&metadata.token, &client.common_name) {
@@ -306,10 +315,19 @@ impl Service for Router {
         outbound: Outbound,
     ) -> Result<(), Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
+        let method = &METHODS[method.index];
+        let (path, is_lasting) = (method.path, method.is_lasting());
+        if is_lasting {
+            outbound.set_lasting();
+        }
+
         let messages = Messages::new(inbound, outbound, &counted);
-        let path = METHODS[method.index].path;
         let traced = TracedCall::begin(&self.handle, &self.client, path, &metadata, None);
-        let ended = self.serve_stream(&METHODS[method.index], &metadata, messages, traced.as_deref()).await;
+        let ended = tokio::select! {
+            biased;
+            ended = self.serve_stream(method, &metadata, messages, traced.as_deref()) => ended,
+            () = until_cut_off(&self.handle, path), if is_lasting => Err(status_of(&Unavailable::Stopped.into())),
+        };
         counted.end(Code::of(&ended) as u8);
         if let Some(traced) = traced {
             traced.end(ended.as_ref().err());

@@ -117,7 +117,7 @@ pub(super) async fn acquire(actor: Actor, candidate: Candidate) -> Result<Acquir
         let _panics = os::threads::ConnectionGuard;
         run.await;
     });
-    receiver.await.unwrap_or_else(|_| Err(without_code(&Unavailable::Stopped.into())))
+    receiver.await.unwrap_or_else(|_| Err(stopped()))
 }
 
 async fn run_candidate(
@@ -148,7 +148,7 @@ async fn run_candidate(
             }
         }
         // The key stays. A deletion could take effect after the client has acquired it through another member.
-        Err(status) if status == stalled() => {
+        Err(status) if status == stalled() || status == stopped() => {
             drop(sender.send(Err(status)));
             entry.session.discard(&actor).await;
         }
@@ -275,7 +275,11 @@ async fn wait(actor: &Actor, purpose: &Purpose, entry: &Entry) -> Result<i64, St
         proclaim(actor, &entry.key, entry.created, value.clone(), entry.session.lease).await?;
     }
     if let Some(predecessor) = check_position(actor, purpose, entry).await? {
-        wait_behind(actor, purpose, entry, predecessor).await?;
+        tokio::select! {
+            biased;
+            waited = wait_behind(actor, purpose, entry, predecessor) => waited?,
+            () = actor.handle.until_closing() => return Err(stopped()),
+        }
         // This member may be lagging, and the lease may have expired.
         actor.handle.linearizable().await.map_err(|error| without_code(&error))?;
         let view = actor.view(entry.queue.read()).map_err(|error| without_code(&error))?;
@@ -301,6 +305,10 @@ pub(super) async fn proclaim(
         reply if reply.succeeded => Ok(reply.revision),
         _ => Err(not_leader()),
     }
+}
+
+fn stopped() -> Status {
+    without_code(&Unavailable::Stopped.into())
 }
 
 fn not_leader() -> Status {
@@ -368,7 +376,7 @@ async fn until_deleted(actor: &Actor, keys: &[&Bytes], from: i64) -> Result<(), 
     }
     loop {
         let Some(Response { events, canceled, .. }) = watching.next().await else {
-            return Err(without_code(&Unavailable::Stopped.into()));
+            return Err(stopped());
         };
         if canceled || !events.is_empty() {
             return Ok(());

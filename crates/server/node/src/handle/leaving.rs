@@ -1,4 +1,4 @@
-//! Sends clients away before this member proposes its own removal.
+//! Sends clients away before this member stops, or proposes its own removal.
 //!
 //! A removed member receives no more entries. It cannot tell a client whether a write in flight was committed, so the
 //! client cannot repeat that write. The member therefore fails its probes until load balancers have dropped it. Then it
@@ -9,7 +9,7 @@ use member::ids::MemberId;
 use std::time::{Duration, Instant};
 use tokio::sync::MutexGuard;
 
-/// The time for clients to see the GOAWAY. Connections with watches stay open, so their end cannot be awaited.
+/// The time for clients to see the GOAWAY. The connection of the removal stays open, so their end cannot be awaited.
 const GRACE: Duration = Duration::from_millis(500);
 /// The interval at which the writes in flight are checked. A notification would be a cost for every write.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(10);
@@ -23,7 +23,7 @@ pub(super) struct Leaving<'a> {
 impl Drop for Leaving<'_> {
     fn drop(&mut self) {
         if !self.handle.view().roster().is_removed(self.handle.settings().member_id) {
-            self.handle.0.departure.send_replace(Departure::None);
+            self.handle.depart(Departure::None);
         }
     }
 }
@@ -36,7 +36,7 @@ impl Handle {
         }
         let leaving = Leaving { handle: self, _turn: self.0.departing.lock().await };
         for (departure, time) in [(Departure::Announced, self.settings().removal_delay), (Departure::Closing, GRACE)] {
-            self.0.departure.send_replace(departure);
+            self.depart(departure);
             tokio::time::sleep(time).await;
         }
         let deadline = Instant::now() + self.settings().request_timeout;
@@ -46,9 +46,23 @@ impl Handle {
         Some(leaving)
     }
 
+    /// Ends the streams and waits that have no end of their own, because this member is about to stop. Other requests
+    /// are still served.
+    pub fn begin_drain(&self) {
+        self.depart(Departure::Draining);
+    }
+
+    fn depart(&self, next: Departure) {
+        self.0.departure.send_modify(|departure| {
+            if *departure != Departure::Draining {
+                *departure = next;
+            }
+        });
+    }
+
     /// Whether this member is about to remove itself.
     pub fn is_leaving(&self) -> bool {
-        *self.0.departure.borrow() != Departure::None
+        matches!(*self.0.departure.borrow(), Departure::Announced | Departure::Closing)
     }
 
     /// Whether this member is leaving, and takes no new connections.
@@ -56,8 +70,9 @@ impl Handle {
         *self.0.departure.borrow() == Departure::Closing
     }
 
-    /// Waits until [`Handle::is_closing`] is true.
+    /// Waits until [`Handle::is_closing`] is true, or the [drain](Handle::begin_drain) begins.
     pub async fn until_closing(&self) {
-        drop(self.0.departure.subscribe().wait_for(|departure| *departure == Departure::Closing).await);
+        let is_closing = |departure: &Departure| matches!(departure, Departure::Closing | Departure::Draining);
+        drop(self.0.departure.subscribe().wait_for(is_closing).await);
     }
 }

@@ -70,7 +70,9 @@ impl<'a> Unary<'a> {
             path::PUT => (true, decode(message).is_ok_and(|put: PutRequest| put.prev_kv)),
             path::DELETE_RANGE => (true, decode(message).is_ok_and(|delete: DeleteRangeRequest| delete.prev_kv)),
             path::TXN => decode(message).map_or((true, true), |txn| effects(&txn)),
-            path::LOCK | path::ELECTION_CAMPAIGN => return self.short(Kind::Lasting).await,
+            path::LOCK | path::ELECTION_CAMPAIGN => {
+                return Box::pin(self.connection.until_stopped(self.path, self.short(Kind::Lasting))).await;
+            }
             _ => return self.short(Kind::Brief).await,
         };
         self.is_read = !writes;

@@ -11,6 +11,7 @@ mod cold_reads;
 mod corruption;
 mod damage;
 mod discovery;
+mod draining;
 mod embedded;
 mod fair_shares;
 mod first_quorum;

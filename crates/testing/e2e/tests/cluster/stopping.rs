@@ -97,8 +97,7 @@ mod timed {
     /// A stopping member finishes the requests that it has started and rejects the rest, which clients retry. A put
     /// that was applied twice would have a later revision than its response.
     ///
-    /// Only followers are stopped: proposals forwarded to a stopping leader are a separate case. No put may outlast
-    /// the shutdown timeout of half a second.
+    /// Only followers are stopped: proposals forwarded to a stopping leader are a separate case.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn graceful_shutdown_neither_fails_nor_duplicates_puts() {
         const CLIENTS: usize = 3;
