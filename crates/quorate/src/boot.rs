@@ -1,6 +1,6 @@
 //! Turns the flags and the data directory into a member that is ready to run.
 //!
-//! `member::start` decides. [`Starter`] carries its steps out until there is a plan, and [`boot()`] then opens or
+//! `member::start` decides, and takes the steps. [`Starter`] runs it until there is a plan, and [`boot()`] then opens or
 //! creates the data. If that finds damage, the starter continues.
 
 mod data_dir;
@@ -20,6 +20,7 @@ mod repair;
 mod repair_log;
 mod running;
 mod starter;
+mod steps;
 mod strict_import;
 mod survey;
 #[cfg(test)]

@@ -7,20 +7,24 @@
 //! A start therefore has three steps:
 //!
 //! 1. [`LocalState::read`] reads the data directory.
-//! 2. The runtime asks the peers the [`questions()`], and collects their answers in a [`Survey`].
-//! 3. [`decide`] returns an [`Action`], a [`Wait`] or a [`Refusal`]. `cases.rs` has the table of all cases.
+//! 2. The peers are asked some [`Questions`], and their answers form a [`Survey`].
+//! 3. The table in `cases.rs` chooses an action, such as a repair, or an [`Outcome`]: a [`Plan`], a [`Wait`] or a
+//!    [`Refusal`].
 //!
-//! The runtime carries the action out, and decides again until it has opened the data. A wait repeats the survey.
+//! The [`Driver`] takes these steps through a [`Runtime`], and decides again after each action. A wait repeats the
+//! survey.
 //!
 //! Invariants:
 //!
-//! - [`decide`] reads and changes nothing. Production and the simulator therefore run the same decision.
+//! - The table reads and changes nothing, and only the driver consults it. Production and the simulator therefore run
+//!   the same start.
 //! - A member that has data is never refused because of a peer alone.
 //! - Files are set aside only after their id is removed, or if they hold a mere bootstrap.
-//! - A member that has learned that its data is lost never starts under its old id.
+//! - A member that has learned that its data is lost votes under its old id only in a cluster that has begun anew.
 
 mod cases;
 mod decision;
+mod driver;
 mod flags;
 mod join;
 mod local;
@@ -32,13 +36,13 @@ mod situation;
 mod survey;
 mod wait;
 
-pub use cases::{Guard, decide, decide_without};
-pub use decision::{Action, Decision, Mismatch, Refusal};
+pub use cases::Guard;
+pub use decision::{Mismatch, Outcome, Refusal};
+pub use driver::{Driver, GRACE_MAX, Runtime};
 pub use flags::{Flags, InitialCluster, InitialRestore};
 pub use local::{Damage, LocalState, Stage};
-pub use place::next_round;
 pub use plan::{Plan, Replacement};
-pub use questions::{Questions, questions};
+pub use questions::Questions;
 pub use running::{Elsewhere, Return, listed_elsewhere, may_return};
 pub use survey::{Peer, Reply, Survey, Versions};
 pub use wait::{Obstacle, Wait};

@@ -14,8 +14,9 @@ async fn open(data: &Path, flags: &[&str]) -> Result<Booted, StartError> {
     let Ok(Action::Run(config, _)) = config::parse(&arguments, &[]) else { panic!("{flags:?} are refused") };
     let dialer = TlsContext::open(&config, None)?.dialer;
 
-    let mut starter = Starter::new(Surveyor { config: &config, dialer: &dialer }, None)?;
-    let plan = starter.plan(&|_| unreachable!("no test restores a backup")).await?;
+    let surveyor = Surveyor { config: &config, dialer: &dialer };
+    let mut starter = Starter::new(surveyor, None, Box::new(|_| unreachable!("no test restores a backup")))?;
+    let plan = starter.plan().await?;
     boot(&config, starter.flags(), plan, 1)
 }
 

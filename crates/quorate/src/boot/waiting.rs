@@ -15,10 +15,6 @@ use tokio::task::JoinSet;
 
 /// The pause between two rounds.
 const BACKOFF: Backoff = Backoff { min: Duration::from_millis(50), max: Duration::from_millis(500) };
-/// A final obstacle must last this many election timeouts, up to [`GRACE_MAX`]. Meanwhile the leader may change, or
-/// `etcdctl member replace` may add the new member.
-const GRACE_ELECTIONS: u32 = 10;
-const GRACE_MAX: Duration = Duration::from_secs(10);
 /// How often the same reason is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -26,8 +22,6 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 pub struct Waiting<'a> {
     config: &'a Config,
     pause: Duration,
-    /// The beginning of an unbroken series of final obstacles.
-    final_since: Option<Instant>,
     warnings: Throttle,
     /// Present from the first wait on.
     current: Option<watch::Sender<Wait>>,
@@ -40,7 +34,6 @@ impl<'a> Waiting<'a> {
         Waiting {
             config,
             pause: BACKOFF.min,
-            final_since: None,
             warnings: Throttle::new(LOG_INTERVAL),
             current: None,
             ports: JoinSet::new(),
@@ -48,16 +41,8 @@ impl<'a> Waiting<'a> {
         }
     }
 
-    /// See [`Survey::is_past_grace`](member::start::Survey::is_past_grace).
-    pub fn is_past_grace(&self) -> bool {
-        let grace = GRACE_MAX.min(GRACE_ELECTIONS * self.config.election_timeout);
-        self.final_since.is_some_and(|since| since.elapsed() >= grace)
-    }
-
     /// Reports `wait`, and returns when the next round is due.
     pub async fn pause(&mut self, wait: Wait) {
-        self.final_since = wait.is_final().then(|| self.final_since.unwrap_or_else(Instant::now));
-
         match &self.current {
             Some(current) => _ = current.send_replace(wait.clone()),
             None => {

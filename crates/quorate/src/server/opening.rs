@@ -26,13 +26,13 @@ pub(super) async fn open(
     discovered: Option<&InitialCluster>,
 ) -> Result<(Listeners, Booted), StartError> {
     let config = surveyor.config;
-    let mut starter = Starter::new(surveyor, discovered)?;
+    let mut starter = Starter::new(surveyor, discovered, Box::new(|restore| host.read_backup(config, restore)))?;
     boot::check_import(surveyor).await?;
 
     loop {
         // No peer port is bound yet. A peer that starts at the same time and asks this member then gets "connection
         // refused", instead of waiting on a port that is not served.
-        let plan = starter.plan(&|restore| host.read_backup(config, restore)).await?;
+        let plan = starter.plan().await?;
 
         // The archive of a cluster that begins with a backup may have that very backup.
         if let Some(revision) = plan.begins_at.filter(|_| config.initial_restore.is_none()) {

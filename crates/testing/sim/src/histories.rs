@@ -1,6 +1,6 @@
 //! A small world in which an operator makes mistakes, on any number of members.
 //!
-//! It runs the real decision of a start, and the real policy of repairs, rejoins and histories. It only carries their
+//! It runs the real driver of a start, and the real policy of repairs, rejoins and histories. It only carries their
 //! steps out, as the crates `quorate`, `node` and `peer` do. Messages arrive at once and disks never fail, so a case
 //! takes milliseconds. That makes it affordable to [explore] every order of a few [events](Event), besides [random]
 //! longer ones and changes of the [size](sizes).
@@ -25,6 +25,7 @@ mod rules;
 pub mod sizes;
 mod start;
 mod start_rules;
+mod steps;
 mod survey;
 mod tasks;
 mod trail;

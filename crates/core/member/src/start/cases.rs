@@ -75,13 +75,9 @@ impl Guard {
     }
 }
 
-/// Decides the next step of a start. An empty member must have [`Flags::initial`].
-pub fn decide(flags: &Flags, local: &LocalState, peers: &Survey) -> Decision {
-    decide_without(None, flags, local, peers)
-}
-
-/// Like [`decide`], as if the table lacked one guard. Only the simulator omits one.
-pub fn decide_without(omitted: Option<Guard>, flags: &Flags, local: &LocalState, peers: &Survey) -> Decision {
+/// Decides the next step of a start, as if the table lacked the `omitted` guard. An empty member must have
+/// [`Flags::initial`].
+pub(super) fn decide(omitted: Option<Guard>, flags: &Flags, local: &LocalState, peers: &Survey) -> Decision {
     let situation = Situation::new(flags, local, peers);
     let mut cases = CASES.iter().filter(|(guard, _)| guard.is_none() || *guard != omitted);
     cases.find_map(|(_, case)| case(&situation)).expect("the table has a case for each kind of directory")
@@ -384,6 +380,7 @@ fn restart(it: &Situation<'_>) -> Option<Decision> {
     let plan = Plan {
         is_initialized: true,
         is_restored: stored.is_restored,
+        has_run: it.local.has_run,
         has_other_list: it.changed_list().is_some(),
         begins_at: it.local.unused_restore().and_then(|_| it.known_revision(stored.identity.cluster_id)),
         ..Plan::new(stored.identity, it.restart_mode(stored.identity))
@@ -397,5 +394,5 @@ fn bootstrap(it: &Situation<'_>) -> Option<Decision> {
     assert!(it.local.is_empty(), "a bootstrap replaces no logs");
 
     let begins_at = it.unbegun().map(|_| 1);
-    Some(Plan { begins_at, ..Plan::new(initial.identity(), initial.bootstrap()) }.into())
+    Some(Plan { begins_at, has_run: it.local.has_run, ..Plan::new(initial.identity(), initial.bootstrap()) }.into())
 }

@@ -10,18 +10,27 @@ use syntax::Version;
 
 /// What a starting member does next.
 #[derive(Clone, Debug)]
-pub enum Decision {
-    /// It takes this step.
+pub(super) enum Decision {
+    /// It takes this step, and decides again.
     Act(Action),
+    /// It has no further step to take.
+    End(Outcome),
+}
+
+/// How a round of a start ends.
+#[derive(Clone, Debug)]
+pub enum Outcome {
+    /// The member opens its data, and runs.
+    Open(Box<Plan>),
     /// It pauses, and asks its peers again.
     Wait(Wait),
     /// It exits, because only an operator can continue.
     Refuse(Refusal),
 }
 
-/// A step of a start. After each of them but the last, the member decides again.
+/// A step of a start.
 #[derive(Clone, Debug)]
-pub enum Action {
+pub(super) enum Action {
     /// Call [`LocalState::read_logs`](super::LocalState::read_logs), and survey the peers again.
     ReadLogs,
     /// Record that a peer has seen this id run, or has data of an earlier cluster. That peer may be down at the next
@@ -51,8 +60,6 @@ pub enum Action {
     },
     /// Restore the backup of `--initial-restore-from`.
     Restore,
-    /// Open the data, and run.
-    Open(Box<Plan>),
 }
 
 /// Why a member must not start.
@@ -176,18 +183,18 @@ impl From<Action> for Decision {
 
 impl From<Plan> for Decision {
     fn from(plan: Plan) -> Decision {
-        Decision::Act(Action::Open(Box::new(plan)))
+        Decision::End(Outcome::Open(Box::new(plan)))
     }
 }
 
 impl From<Wait> for Decision {
     fn from(wait: Wait) -> Decision {
-        Decision::Wait(wait)
+        Decision::End(Outcome::Wait(wait))
     }
 }
 
 impl From<Refusal> for Decision {
     fn from(refusal: Refusal) -> Decision {
-        Decision::Refuse(refusal)
+        Decision::End(Outcome::Refuse(refusal))
     }
 }

@@ -177,16 +177,14 @@ impl LocalState {
     }
 
     /// Notes that the record of a run of `id` was written, or that this has failed and is not tried again.
-    pub fn note_run(&mut self, id: MemberId) {
+    pub(super) fn note_run(&mut self, id: MemberId) {
         self.has_run = Some(id);
     }
 
-    /// The damage, if any was found.
-    pub fn damage_mut(&mut self) -> Option<&mut Damage> {
-        match &mut self.files {
-            Files::Damaged(damage) => Some(damage),
-            _ => None,
-        }
+    /// The damage that a repair works on.
+    pub(super) fn damage_mut(&mut self) -> &mut Damage {
+        let Files::Damaged(damage) = &mut self.files else { panic!("only damaged files are repaired") };
+        damage
     }
 
     /// Whether only the flags tell the member its cluster.

@@ -21,7 +21,14 @@ pub(super) struct Place<'a> {
 impl<'a> Place<'a> {
     /// Returns `None` if the member keeps its id whatever the peers say.
     pub fn of(flags: &Flags, local: &LocalState, survey: &'a Survey) -> Option<Place<'a>> {
-        let claim = survey.earlier.clone().or_else(|| first_claim(flags, local))?;
+        let first = first_claim(flags, local)?;
+
+        // The peers that have shown a loss may have been wiped too, and a new cluster needs this member's answers. It
+        // goes on as after a restart: the record of its run makes it wait for all initial members.
+        let is_founder = !flags.joins && matches!(first.data, Data::FirstStart(_));
+        let may_begin_anew = is_founder && !survey.peers.is_empty() && survey.is_blank();
+
+        let claim = survey.earlier.clone().filter(|_| !may_begin_anew).unwrap_or(first);
         Some(Place::find(flags, claim, survey))
     }
 
@@ -94,7 +101,7 @@ impl<'a> Place<'a> {
 
 /// Prepares the round after `last`. It has no answers yet, but keeps what `last` has proven, and an id that was
 /// granted.
-pub fn next_round(flags: &Flags, local: &LocalState, last: &Survey) -> Survey {
+pub(super) fn next_round(flags: &Flags, local: &LocalState, last: &Survey) -> Survey {
     let place = Place::of(flags, local, last).filter(|place| place.request().is_some());
     let earlier = place.map(|place| place.proven()).or_else(|| last.earlier.clone());
     let reply = last.reply.clone().filter(|reply| matches!(reply, Reply::Granted(_)));

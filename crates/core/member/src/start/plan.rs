@@ -6,6 +6,7 @@ use crate::Fault;
 use crate::boot::repair::{self, Peers};
 use crate::boot::{OpenError, Start, progress};
 use crate::first_start::{self, Check, Role};
+use crate::ids::MemberId;
 use crate::log::Identity;
 use disk::Disk;
 use store::AcceptedMembers;
@@ -33,6 +34,8 @@ pub struct Plan {
     pub accepted_members: AcceptedMembers,
     /// Set if its id is not the one that its files or its flags have.
     pub replacement: Option<Replacement>,
+    /// The earlier run that its first start must know of. Recording it may have failed so far.
+    pub(super) has_run: Option<MemberId>,
 }
 
 /// Why a member has a new id.
@@ -59,6 +62,7 @@ impl Plan {
             join_members: Vec::new(),
             accepted_members: AcceptedMembers::default(),
             replacement: None,
+            has_run: None,
         }
     }
 
@@ -104,6 +108,9 @@ impl Plan {
         // This comes first, because a refused start must not leave the marker of a first one.
         progress::check_logs_exist(disk, self.identity, matches!(self.start, Start::Join))?;
 
+        if let Some(id) = self.has_run {
+            first_start::remember_run(disk, id)?;
+        }
         if !self.is_initialized {
             let role = if matches!(self.start, Start::New(_)) { Role::Founder } else { Role::Joiner };
             first_start::begin(disk, role)?;

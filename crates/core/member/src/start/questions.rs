@@ -31,9 +31,9 @@ impl Questions {
     }
 }
 
-/// The questions of the round for which `survey` was [prepared](super::next_round). The first round has the default
+/// The questions of the round for which `survey` was [prepared](super::place::next_round). The first round has the default
 /// one.
-pub fn questions(flags: &Flags, local: &LocalState, survey: &Survey) -> Questions {
+pub(super) fn questions(flags: &Flags, local: &LocalState, survey: &Survey) -> Questions {
     if local.lacks_logs(flags) {
         return Questions::default();
     }

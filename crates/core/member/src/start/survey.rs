@@ -19,10 +19,10 @@ pub struct Survey {
     /// The peer URLs of listed members that resolve to the advertised ones. One may have a host name, and the other its
     /// address.
     pub aliases: Vec<Vec<String>>,
-    /// The result of [`Action::AskLeader`](super::Action::AskLeader).
-    pub reply: Option<Reply>,
+    /// The result of the request for a new id.
+    pub(super) reply: Option<Reply>,
     /// Whether [final](super::Obstacle::is_final) obstacles have lasted long enough to give up.
-    pub is_past_grace: bool,
+    pub(super) is_past_grace: bool,
     /// What earlier rounds have proven. The peer that has shown a loss may be unreachable by now.
     pub(super) earlier: Option<Claim>,
 }

@@ -7,10 +7,14 @@ use member::ids::MemberId;
 use member::log::Identity;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use store::roster::{Member, identity};
 
 /// `--initial-cluster-token`
 pub const TOKEN: &str = "etcd-cluster";
+
+/// The time of one round.
+pub const TICK: Duration = Duration::from_millis(100);
 
 /// The numbers of some writes.
 pub type Writes = BTreeSet<u16>;

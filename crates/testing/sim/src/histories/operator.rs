@@ -307,6 +307,7 @@ impl World {
         }
         let Some(id) = self.add_learner(leader, at) else { return };
         self.save();
+        self.kill(at);
         self.replace(at, Directory::default());
         self.accept_disks();
 

@@ -89,18 +89,24 @@ pub struct Counts {
     pub stops: u64,
     /// Members that a resize has removed.
     pub removals: u64,
+    /// Starts that have waited, and then opened their data.
+    pub completed_waits: u64,
+    /// Starts that have exited at the end of their grace.
+    pub abandoned_waits: u64,
 }
 
 impl Counts {
     /// Adds the counts of other cases.
-    pub fn add(&mut self, Counts { cases, writes, snapshots, repairs, rejoins, refusals, stops, removals }: Counts) {
-        self.cases += cases;
-        self.writes += writes;
-        self.snapshots += snapshots;
-        self.repairs += repairs;
-        self.rejoins += rejoins;
-        self.refusals += refusals;
-        self.stops += stops;
-        self.removals += removals;
+    pub fn add(&mut self, other: Counts) {
+        self.cases += other.cases;
+        self.writes += other.writes;
+        self.snapshots += other.snapshots;
+        self.repairs += other.repairs;
+        self.rejoins += other.rejoins;
+        self.refusals += other.refusals;
+        self.stops += other.stops;
+        self.removals += other.removals;
+        self.completed_waits += other.completed_waits;
+        self.abandoned_waits += other.abandoned_waits;
     }
 }

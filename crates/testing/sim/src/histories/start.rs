@@ -1,78 +1,77 @@
-//! Carries out the decisions of [`member::start`] on a simulated machine. Nothing is decided here.
+//! Runs the driver of [`member::start`] on a simulated machine, and opens the data. Nothing is decided here.
 //!
-//! A start that would wait for its peers exits, and is repeated when anything has changed.
+//! A start that waits keeps what it has learned, and asks its peers again in each round.
 
-use super::machine::{Directory, Exit};
+use super::machine::{Exit, TICK};
 use super::options::Mutant;
 use super::process::Process;
+use super::record::{Rule, require};
+use super::steps::{Ended, Steps};
 use super::trail::Trail;
-use super::world::{OpenLinks, World};
+use super::world::{OpenLinks, Waiting, World};
 use disk::{Disk as _, Overlay, SimDisk};
 use member::Fault;
-use member::boot::repair::{self, Options};
 use member::boot::{self, Opened, Start, dirs};
 use member::core::{Config, Input, Timing};
 use member::history::unconfirmed;
-use member::ids::{Index, MemberId};
-use member::log::{Identity, Log};
-use member::rejoin::{self, Leader, Request};
-use member::start::{self, Action, Decision, Flags, LocalState, Plan, Reply, Stage, Survey};
-use std::time::Duration;
-use store::AlarmKind;
+use member::ids::MemberId;
+use member::log::Log;
+use member::rejoin;
+use member::start::{Driver, Flags, GRACE_MAX, Outcome, Plan};
+use std::task::{Context, Poll, Waker};
 
 /// A segment of the write-ahead log holds a few entries.
 const SEGMENT_BYTES: u64 = 512;
-/// A rejoin takes a removal, an addition and the answer.
-const DECISIONS_MAX: usize = 3;
-/// A start with two repairs and a rejoin takes fewer steps than this.
-const STEPS_MAX: usize = 16;
 
-/// A start in progress.
-struct Starting {
-    at: usize,
-    disk: SimDisk,
-    flags: Flags,
-    local: LocalState,
-    survey: Survey,
-    /// The machines that have answered in the last round.
-    answered: Vec<usize>,
-}
-
-/// Why a start has not led to a running member.
-struct Ended(String);
-
-impl From<Fault> for Ended {
-    fn from(fault: Fault) -> Ended {
-        Ended(fault.to_string())
+/// The result of a future whose steps are all simulated.
+fn at_once<T>(future: impl Future<Output = T>) -> T {
+    match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => result,
+        Poll::Pending => unreachable!("a simulated step takes no time"),
     }
 }
 
-impl Starting {
-    fn read(&mut self) -> Result<(), Ended> {
-        match LocalState::read(&self.disk, None) {
-            Ok(local) => self.local = local,
-            Err(fault) => self.recover(fault)?,
-        }
+impl Steps<'_> {
+    /// Begins a start, or continues one that waits. Returns `None` if the member runs.
+    fn run(&mut self, earlier: Option<Waiting>) -> Result<Option<Waiting>, Ended> {
+        let mut driver = match earlier {
+            Some(waiting) => waiting.driver,
+            None => {
+                let omitted = self.world.state.options.mutant.and_then(Mutant::omitted_guard);
+                let election_timeout = TICK * self.world.state.machines[self.at].flags.election_ticks();
+                Driver::new(self.world.start_flags(self.at), election_timeout, self)?.without(omitted)
+            }
+        };
 
-        if self.local.is_empty() && self.flags.initial.is_none() {
-            return Err(Ended("--initial-cluster lacks its name".to_owned()));
-        }
-        Ok(())
-    }
+        loop {
+            let plan = match at_once(driver.advance(self))? {
+                Outcome::Open(plan) => *plan,
+                Outcome::Wait(wait) => return Ok(Some(Waiting { driver, wait })),
+                Outcome::Refuse(refusal) => return Err(Ended::Refused(format!("{refusal:?}"))),
+            };
 
-    fn recover(&mut self, fault: Fault) -> Result<(), Ended> {
-        if !repair::is_needed_after(&fault) {
-            return Err(fault.into());
+            self.world.set_aside(self.at, &self.disk, &plan)?;
+            match self.world.open(self.at, &self.disk, &self.answered, driver.flags(), plan) {
+                Ok(()) => return Ok(None),
+                Err(fault) => driver.recover(self, fault.into())?,
+            }
         }
-        self.local = LocalState::damaged(&self.disk, true)?;
-        Ok(())
     }
 }
 
 impl World {
-    /// Starts the members that are on, beginning with any of them.
+    /// Starts the members that are on, and continues those that wait.
     pub fn start_all(&mut self) {
-        let mut due: Vec<usize> = self.machines().filter(|&at| self.is_due(at)).collect();
+        self.start_each(self.machines().filter(|&at| self.is_due(at)).collect());
+    }
+
+    /// Continues only the members that wait. One that has exited would exit again while nothing has changed.
+    pub fn continue_waits(&mut self) {
+        self.start_each(self.machines().filter(|&at| self.waiting[at].is_some()).collect());
+    }
+
+    /// Begins with any of them.
+    fn start_each(&mut self, mut due: Vec<usize>) {
         self.state.rng.shuffle(&mut due);
         due.iter().for_each(|&at| self.start(at));
 
@@ -91,216 +90,79 @@ impl World {
         machine.is_on && self.processes[at].is_none() && machine.exit != Some(Exit::Removed)
     }
 
+    /// Lets the grace of the members at a final obstacle end. Returns whether one of them runs now.
+    pub fn pass_grace(&mut self) -> bool {
+        let is_final = |world: &World, at: usize| world.waiting[at].as_ref().is_some_and(|it| it.wait.is_final());
+        let due: Vec<usize> = self.machines().filter(|&at| is_final(self, at)).collect();
+        self.now += GRACE_MAX;
+
+        for &at in &due {
+            self.start(at);
+            require(Rule::Reported, !is_final(self, at), format_args!("m{at} waits for an operator without an end"));
+            self.state.record.counts.abandoned_waits += u64::from(self.state.machines[at].exit.is_some());
+        }
+        due.iter().any(|&at| self.processes[at].is_some())
+    }
+
     fn start(&mut self, at: usize) {
-        let mut starting = Starting {
-            at,
-            disk: self.directory(at).to_disk(),
-            flags: self.start_flags(at),
-            local: LocalState::default(),
-            survey: Survey::default(),
-            answered: Vec::new(),
-        };
+        let earlier = self.waiting[at].take();
+        let earlier_wait = earlier.as_ref().map(|it| it.wait.clone());
+        let disk = self.directory(at).to_disk();
 
-        match self.run_start(&mut starting) {
-            Ok(()) => self.step(at, Input::SendCommits),
-            Err(Ended(reason)) => {
-                self.state.machines[at].directory.read_from(&starting.disk);
-                self.exit(at, Exit::Failed(reason.chars().take(160).collect()));
-            }
-        }
-    }
-
-    fn run_start(&mut self, it: &mut Starting) -> Result<(), Ended> {
-        let omitted = self.state.options.mutant.and_then(Mutant::omitted_guard);
-        it.read()?;
-        self.ask_peers(it, Survey::default());
-        self.note_warnings(it.at, &it.answered);
-
-        for _ in 0..STEPS_MAX {
-            match start::decide_without(omitted, &it.flags, &it.local, &it.survey) {
-                Decision::Act(action) => self.act(it, action)?,
-                Decision::Wait(wait) => return Err(Ended(wait.to_string())),
-                Decision::Refuse(refusal) => return Err(Ended(format!("{refusal:?}"))),
-            }
-            if self.processes[it.at].is_some() {
-                return Ok(());
-            }
-        }
-        panic!("the start of m{} makes no progress", it.at)
-    }
-
-    fn act(&mut self, it: &mut Starting, action: Action) -> Result<(), Ended> {
-        let at = it.at;
-        let settings =
-            self.state.machines[at].flags.store_settings(Identity { member_id: MemberId::NONE, cluster_id: 0 });
-        let options = it.flags.repair_options(settings);
-
-        match action {
-            Action::RecordRun(id) => {
-                self.remember_run(&it.disk, id);
-                it.local.note_run(id);
-                return Ok(());
-            }
-            Action::AskLeader { request, cluster_id, .. } => {
-                self.check_request(at, &it.answered, cluster_id);
-                let reply = self.ask_leader(&it.answered, cluster_id, &request);
-                let is_granted = matches!(reply, Reply::Granted(_));
-                it.survey.reply = Some(reply);
-                if is_granted {
-                    let next = start::next_round(&it.flags, &it.local, &it.survey);
-                    self.ask_peers(it, next);
-                }
-                return Ok(());
-            }
-            Action::ReadLogs => it.local.read_logs(&it.disk, options.store)?,
-            Action::Repair => {
-                if it.local.damage_mut().expect("the files are damaged").repair(&it.disk, &options)?.is_some() {
-                    self.repaired(it)?;
-                }
-            }
-            Action::FetchImage { identity, index_min, urls } => {
-                let peers = self.answering(at, &urls);
-                match self.fetch_image(it, &options, (identity, index_min), &peers) {
-                    None => self.repaired(it)?,
-                    Some(stage) => it.local.damage_mut().expect("the files are damaged").stage = stage,
-                }
-            }
-            Action::AbandonBootstrap => {
-                self.note(format_args!("  m{at} repeats its first start"));
-                self.check_abandoned(at);
-                rejoin::abandon_bootstrap(&it.disk)?;
-                self.state.machines[at].directory.trail = Trail::default();
-                it.read()?;
-            }
-            Action::Restore => {
-                self.note(format_args!("  m{at} restores the backup"));
-                self.check_initial_restore(at);
-                let machine = &mut self.state.machines[at];
-                machine.directory = Directory::clone(&machine.restored);
-                it.disk = machine.directory.to_disk();
-                self.accept_disks();
-                it.read()?;
-            }
-            Action::Open(plan) => {
-                self.set_aside(it, &plan)?;
-                match self.open(it, *plan) {
-                    Ok(()) => return Ok(()),
-                    Err(fault) => it.recover(fault)?,
-                }
-            }
+        let mut steps = Steps { world: self, at, disk, answered: Vec::new() };
+        let result = steps.run(earlier);
+        let disk = steps.disk;
+        if self.processes[at].is_none() {
+            self.state.machines[at].directory.read_from(&disk);
         }
 
-        self.ask_peers(it, Survey::default());
-        Ok(())
-    }
-
-    fn ask_peers(&mut self, it: &mut Starting, mut survey: Survey) {
-        let questions = start::questions(&it.flags, &it.local, &survey);
-        it.answered = self.answer(it.at, &questions, &mut survey);
-        it.survey = survey;
-    }
-
-    fn repaired(&mut self, it: &mut Starting) -> Result<(), Ended> {
-        self.note(format_args!("  m{} is repaired", it.at));
-        self.state.record.counts.repairs += 1;
-        it.read()
-    }
-
-    /// Lets the leader among `peers` decide, as the crate `node` does.
-    fn ask_leader(&mut self, peers: &[usize], cluster_id: u64, request: &Request) -> Reply {
-        let no_leader = Reply::Refused { reason: "no leader answers".to_owned(), is_final: false };
-        let leads = |peer: &Process| peer.leads() && peer.identity.cluster_id == cluster_id;
-        let Some(&to) = peers.iter().find(|&&peer| self.process(peer).is_some_and(leads)) else { return no_leader };
-
-        for _ in 0..DECISIONS_MAX {
-            if !self.read(to) {
-                break;
+        match result {
+            Ok(None) => {
+                self.state.record.counts.completed_waits += u64::from(earlier_wait.is_some());
+                self.step(at, Input::SendCommits);
             }
-            let Some(process) = self.process(to) else { break };
-
-            let flags = self.state.machines[to].flags;
-            let connected = self.machines().filter(|&other| other == to || self.is_open(to, other));
-            let leader = Leader {
-                is_enabled: flags.auto_rejoin,
-                connected: connected.filter_map(|other| self.process(other).map(Process::id)).collect(),
-                is_corrupt: process.view.alarms().any(AlarmKind::CORRUPT),
-                learners_max: flags.learners_max(),
-                is_too_soon: false,
-            };
-
-            match rejoin::decide(process.roster(), &leader, request) {
-                Ok(rejoin::Decision::Join(id)) => return Reply::Granted(id),
-                Ok(rejoin::Decision::Propose(change)) => self.propose_change(to, &change),
-                Err(refusal) => return Reply::Refused { reason: refusal.to_string(), is_final: refusal.is_final() },
-            };
-        }
-        no_leader
-    }
-
-    /// Installs the image of the first of `peers` that provides a usable one. Otherwise returns the next stage.
-    fn fetch_image(
-        &mut self,
-        it: &Starting,
-        options: &Options,
-        (own, index_min): (Identity, Index),
-        peers: &[usize],
-    ) -> Option<Stage> {
-        let mut is_removed = false;
-
-        for &from in peers {
-            let peer = self.running(from);
-            if peer.identity.cluster_id != own.cluster_id {
-                continue;
-            }
-            is_removed |= peer.roster().is_removed(own.member_id);
-            if peer.view.applied() < index_min || peer.roster().get(own.member_id).is_none() {
-                continue;
-            }
-
-            let (meta, content) = peer.snapshot();
-            content.store(&it.disk, meta.index).expect("the disk is healthy");
-            if repair::install_image(&it.disk, options, meta.index, meta.term).is_ok() {
-                self.check_image(from, it.at);
-                if meta.index > self.directory(it.at).trail.end() {
-                    self.state.machines[it.at].directory.trail = self.applied_trail(from);
+            Ok(Some(waiting)) => {
+                if earlier_wait.as_ref() != Some(&waiting.wait) {
+                    self.note(format_args!("  m{at} is {}", waiting.wait));
                 }
-                return None;
+                self.state.machines[at].exit = None;
+                self.waiting[at] = Some(waiting);
             }
+            Err(Ended::Fault(fault)) => self.exit(at, Exit::Failed(fault.to_string())),
+            Err(Ended::Refused(reason)) => self.exit(at, Exit::Failed(reason.chars().take(160).collect())),
         }
-        Some(Stage::NoImage { reasons: Vec::new(), is_removed })
     }
 
     /// Gives up the files of the old id, if the plan has a new one.
-    fn set_aside(&mut self, it: &Starting, plan: &Plan) -> Result<(), Fault> {
+    fn set_aside(&mut self, at: usize, disk: &SimDisk, plan: &Plan) -> Result<(), Fault> {
         if plan.replacement.is_none() {
             return Ok(());
         }
 
-        if plan.set_aside(&it.disk)?.is_some() {
-            self.check_replacement(it.at);
+        if plan.set_aside(disk)?.is_some() {
+            self.check_replacement(at);
             if self.has_mutant(Mutant::DeletesOldFiles) {
-                let files = crate::damage::copy(&it.disk, "member");
-                files.iter().for_each(|file| it.disk.remove(&file.path).expect("the disk is healthy"));
+                let files = crate::damage::copy(disk, "member");
+                files.iter().for_each(|file| disk.remove(&file.path).expect("the disk is healthy"));
             }
         }
 
         let id = plan.identity.member_id;
-        self.note(format_args!("  m{} joins as {id:x}", it.at));
+        self.note(format_args!("  m{at} joins as {id:x}"));
         self.state.record.counts.rejoins += u64::from(rejoin::is_successor(id));
 
-        let directory = &mut self.state.machines[it.at].directory;
+        let directory = &mut self.state.machines[at].directory;
         directory.trail = Trail::default();
         directory.was_told = false;
         Ok(())
     }
 
-    fn open(&mut self, it: &Starting, plan: Plan) -> Result<(), Fault> {
-        let Starting { at, ref disk, .. } = *it;
+    fn open(&mut self, at: usize, disk: &SimDisk, answered: &[usize], given: &Flags, plan: Plan) -> Result<(), Fault> {
         let flags = self.state.machines[at].flags;
-        self.check_plan(at, &it.answered, &plan);
+        self.check_plan(at, answered, &plan);
 
-        let is_strict = it.flags.is_strict && !self.has_mutant(Mutant::IgnoresStrictStart);
-        let first_start = plan.prepare(disk, &Flags { is_strict, ..it.flags.clone() })?;
+        let is_strict = given.is_strict && !self.has_mutant(Mutant::IgnoresStrictStart);
+        let first_start = plan.prepare(disk, &Flags { is_strict, ..given.clone() })?;
 
         let Plan { identity, start, is_restored, mut join_members, accepted_members, .. } = plan;
         let is_forced = matches!(start, Start::ForceNewCluster);
@@ -320,7 +182,7 @@ impl World {
         process.is_restored = is_restored;
         process.join_members = join_members;
         if !is_forced {
-            self.check_address(at, &it.answered, &process);
+            self.check_address(at, answered, &process);
         }
         self.processes[at] = Some(Box::new(process));
 
@@ -333,9 +195,8 @@ impl World {
     }
 
     fn core_config(&mut self, at: usize, id: MemberId) -> Config {
-        let tick = Duration::from_millis(100);
         let election_ticks = self.state.machines[at].flags.election_ticks();
-        let timing = Timing { tick, election_ticks, request_timeout: 10 * tick };
+        let timing = Timing { tick: TICK, election_ticks, request_timeout: 10 * TICK };
 
         let seed = self.state.rng.u64(..);
         let incarnation = self.state.rng.u64(..);

@@ -1,16 +1,18 @@
 //! The machines, and the loop that runs them until nothing changes any more.
 
-use super::machine::{Directory, Exit, Machine, key};
+use super::machine::{Directory, Exit, Machine, TICK, key};
 use super::options::{Mutant, Options};
 use super::process::{Awaited, Process};
 use super::record::Record;
 use super::trail::{Trail, hash_of};
 use fastrand::Rng;
 use member::core::{Input, Proposal};
+use member::start::{Driver, Wait};
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, PutRequest};
 use raft::Message;
 use std::collections::VecDeque;
 use std::fmt::Arguments;
+use std::time::Duration;
 
 pub const MACHINES_MAX: usize = 7;
 /// Open connections are checked once in this many rounds. A round has one tick.
@@ -48,9 +50,18 @@ pub struct State {
     pub record: Record,
 }
 
+/// A member that waits before it opens its data. It answers no peer. Its files are those in its directory.
+pub struct Waiting {
+    pub driver: Driver,
+    pub wait: Wait,
+}
+
 pub struct World {
     pub state: State,
     pub processes: Vec<Option<Box<Process>>>,
+    /// The members that have begun their start, and have no process yet.
+    pub waiting: [Option<Waiting>; MACHINES_MAX],
+    pub now: Duration,
     /// By the lower and the higher machine. `None` until the two connect.
     pub links: [[Option<Link>; MACHINES_MAX]; MACHINES_MAX],
     /// The messages in flight, with their senders.
@@ -76,7 +87,15 @@ pub enum OpenLinks {
 impl World {
     pub fn new(state: State) -> World {
         let processes = state.machines.iter().map(|_| None).collect();
-        World { state, processes, links: Default::default(), network: VecDeque::new(), serving: Vec::new() }
+        World {
+            state,
+            processes,
+            waiting: Default::default(),
+            now: Duration::ZERO,
+            links: Default::default(),
+            network: VecDeque::new(),
+            serving: Vec::new(),
+        }
     }
 
     pub fn machines(&self) -> std::ops::Range<usize> {
@@ -123,6 +142,7 @@ impl World {
         if let Some(process) = self.processes[at].take() {
             self.state.machines[at].directory.read_from(&process.disk);
         }
+        self.waiting[at] = None;
         self.disconnect(at);
     }
 
@@ -202,6 +222,8 @@ impl World {
             let is_recheck = round % RECHECK_ROUNDS == 0;
             if quiet == 0 {
                 self.start_all();
+            } else {
+                self.continue_waits();
             }
             self.connect_all(if is_recheck { OpenLinks::Recheck } else { OpenLinks::Keep });
             for at in self.machines() {
@@ -217,9 +239,10 @@ impl World {
                 self.step(at, Input::Tick);
                 self.deliver_all();
             }
-            let now = Some(self.fingerprint());
-            quiet = if now == last { quiet + 1 } else { 0 };
-            last = now;
+            self.now += TICK;
+            let fingerprint = Some(self.fingerprint());
+            quiet = if fingerprint == last { quiet + 1 } else { 0 };
+            last = fingerprint;
             if quiet >= LEADERLESS_ROUNDS || quiet > 0 && is_recheck && self.has_leaders() {
                 return;
             }
@@ -254,6 +277,9 @@ impl World {
     pub fn run_phase(&mut self) {
         self.state.machines.iter_mut().for_each(|machine| machine.exit = None);
         self.settle(Load::Writes);
+        if self.pass_grace() {
+            self.settle(Load::Writes);
+        }
         self.serving.clear();
         for at in self.machines() {
             if self.process(at).is_some_and(|it| it.leads() && it.has_published()) && self.write(at) {
@@ -275,6 +301,9 @@ impl World {
 
     fn describe(&self, at: usize) -> String {
         let Machine { directory, exit, .. } = &self.state.machines[at];
+        if let Some(waiting) = &self.waiting[at] {
+            return format!("{}, holds {:?}", waiting.wait.subject(), directory.writes);
+        }
         let Some(process) = self.process(at) else { return format!("down ({exit:?}), holds {:?}", directory.writes) };
         let id = process.id();
         let status = process.core.status();

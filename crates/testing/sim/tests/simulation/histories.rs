@@ -46,8 +46,11 @@ fn run(text: &str, mutant: Option<Mutant>) -> Counts {
 }
 
 fn assert_covers_everything(counts: Counts) {
-    let Counts { cases, writes, snapshots, repairs, rejoins, refusals, stops, removals: _ } = counts;
-    assert!([cases, writes, snapshots, repairs, rejoins, refusals, stops].iter().all(|count| *count > 0), "{counts:?}");
+    let Counts {
+        cases, writes, snapshots, repairs, rejoins, refusals, stops, completed_waits, abandoned_waits, ..
+    } = counts;
+    let covered = [cases, writes, snapshots, repairs, rejoins, refusals, stops, completed_waits, abandoned_waits];
+    assert!(covered.iter().all(|count| *count > 0), "{counts:?}");
 }
 
 #[test]
@@ -122,6 +125,20 @@ fn members_that_are_restored_again_stay_apart_during_their_first_election() {
     for seed in 0..12 {
         assert!(random::run_phases(seed, &[restores(&[0, 1, 2]), restores(&[1]), restores(&[2])]).refusals > 0);
     }
+}
+
+#[test]
+fn members_that_wait_to_rejoin_begin_anew_when_the_last_data_is_wiped() {
+    let phases = [vec![Event::Rejoin(None), Event::Wipe(1), Event::Wipe(2)], vec![Event::Wipe(0)]];
+    let counts = random::run_phases(0, &phases);
+    assert_eq!((counts.completed_waits, counts.rejoins), (2, 0));
+}
+
+#[test]
+fn a_member_waits_for_a_quorum_and_then_rejoins() {
+    let counts = run("outage rejoin wipe0", None);
+    assert!(counts.completed_waits > 0, "{counts:?}");
+    assert_eq!(counts.abandoned_waits, 0);
 }
 
 #[test]

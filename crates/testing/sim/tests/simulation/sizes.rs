@@ -80,6 +80,14 @@ fn a_release_that_has_not_begun_survives_a_change_of_the_size() {
 }
 
 #[test]
+fn a_pod_that_waits_to_rejoin_begins_no_cluster_while_the_last_volume_with_data_is_down() {
+    // Without the flag, only the record of its run keeps the pod from voting for the other empty one.
+    let waiting = [Event(Strict(None)), Event(Stop(2)), Event(Wipe(1)), Run];
+    let counts = run_steps(0, 3, &[&waiting[..], &[Event(Stop(0)), Event(Wipe(2)), Event(Start(2)), Run]].concat());
+    assert_eq!((counts.completed_waits, counts.stops), (1, 0));
+}
+
+#[test]
 fn a_longer_list_begins_no_cluster_while_the_last_volume_with_data_is_down() {
     let lost = [Scale(0), Event(Wipe(0)), Event(Wipe(1)), Scale(2), Run];
     run_steps(0, 3, &[&lost[..], &[Upgrade(5), Event(Stop(2)), Run]].concat());
