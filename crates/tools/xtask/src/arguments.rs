@@ -1,6 +1,6 @@
 //! The command line of `cargo x`.
 
-use crate::{chaos, dist, migrate};
+use crate::{chaos, dist, migrate, mutants};
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -93,6 +93,8 @@ pub enum Task {
         /// Only the targets whose name contains this
         only: Option<String>,
     },
+    /// Tries a seeded sample of mutants of raft, member and store against the tests, and lists the survivors
+    Mutants(mutants::Options),
     /// Injects faults into real processes in their own namespaces, and checks their guarantees
     Chaos {
         /// Total running time of all rounds

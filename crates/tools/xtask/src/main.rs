@@ -21,6 +21,7 @@ mod imports;
 mod kubernetes_schema;
 mod kubernetes_storage;
 mod migrate;
+mod mutants;
 mod outcome;
 mod packages;
 mod pages;
@@ -69,6 +70,7 @@ fn main() -> Result<()> {
         }
         Task::Soak { minutes, rate } => soak::run(minutes, rate),
         Task::Migrate(options) => migrate::run(options),
+        Task::Mutants(options) => mutants::run(options),
         Task::KubernetesSchema => kubernetes_schema::run(),
         Task::RealEtcd { all } => {
             let directories = if all { real_etcd::all()?.to_vec() } else { real_etcd::both()?.to_vec() };

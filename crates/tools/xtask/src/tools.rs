@@ -10,6 +10,8 @@ use std::process::Command;
 pub const CARGO_DEB: (&str, &str) = ("cargo-deb", "3.8.0");
 /// The name and the version of the program that checks the licences, sources and advisories of dependencies.
 pub const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.22.3");
+/// The name and the version of the program that lists the mutants of a crate.
+pub const CARGO_MUTANTS: (&str, &str) = ("cargo-mutants", "27.1.0");
 
 /// The packages of conda-forge that the tests of `deploy` run.
 const KUBERNETES: [&str; 4] =
