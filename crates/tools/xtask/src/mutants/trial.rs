@@ -11,7 +11,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 /// The processor time of one program. It ends an endless loop, and does not depend on the load of the machine.
-const PROCESSOR_SECONDS_MAX: u64 = 90;
+const PROCESSOR_SECONDS_MAX: u64 = 150;
 const MEMORY_BYTES_MAX: u64 = 4 << 30;
 /// Ends a deadlock.
 const WAIT_MAX: Duration = Duration::from_secs(900);
