@@ -62,6 +62,7 @@ impl InFlight {
 
     fn add(&mut self, last: Index, bytes: usize) {
         assert!(!self.is_full(), "nothing may be sent beyond the in-flight limits");
+        assert!(!self.sent.is_empty() || self.bytes == 0, "no bytes are in flight without a message");
         self.sent.push_back((last, bytes));
         self.bytes += bytes;
     }

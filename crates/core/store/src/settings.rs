@@ -66,3 +66,14 @@ impl Default for Settings {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_lasts_one_and_a_half_election_timeouts_rounded_up() {
+        let seconds = [100, 1_000, 2_000, 2_001].map(Duration::from_millis).map(Settings::lease_seconds_min_for);
+        assert_eq!(seconds, [1, 2, 3, 4]);
+    }
+}

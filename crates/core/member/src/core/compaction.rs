@@ -28,6 +28,7 @@ impl Compaction {
 
     /// Adds the next entry.
     pub fn push(&mut self, bytes: u64) {
+        assert!(!self.sizes.is_empty() || self.bytes == 0, "no bytes remain after all entries have left memory");
         self.sizes.push_back(bytes);
         self.bytes += bytes;
     }

@@ -16,6 +16,7 @@ pub(super) struct ForwardedQueue {
 impl ForwardedQueue {
     /// Queues a message. If the queue is full, drops it as raft would have.
     pub fn put(&mut self, message: Message, now_ticks: u64, bounds: &Bounds) {
+        assert!(!self.messages.is_empty() || self.bytes == 0, "an empty queue of messages has no bytes");
         if self.has_capacity(&message, bounds) {
             self.bytes += bytes(&message);
             self.messages.push_back((message, now_ticks));

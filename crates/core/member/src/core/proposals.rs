@@ -40,6 +40,7 @@ pub(super) struct ProposalQueue {
 
 impl ProposalQueue {
     pub fn wait(&mut self, proposal: Proposal, now_ticks: u64) {
+        assert!(!self.queue.is_empty() || self.bytes == 0, "an empty queue of proposals has no bytes");
         self.bytes += proposal.data.len();
         self.queue.push_back((proposal, now_ticks));
     }
@@ -131,5 +132,30 @@ impl ProposalQueue {
     /// Returns rejections for an attempt that raft dropped.
     pub fn dropped(&mut self) -> Vec<(RequestId, Rejection)> {
         self.attempt.drain(..).map(|id| (id, Rejection::TooMany)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_way_out_of_the_queue_frees_the_bytes_of_its_proposal() {
+        let mut queue = ProposalQueue::default();
+        // The sizes are powers of two, so their sum tells which proposals remain.
+        for (id, only_in) in [(0, None), (1, None), (2, Some(Term(1))), (3, None), (4, None)] {
+            queue.wait(Proposal { id, data: vec![0; 1 << id].into(), only_in }, id);
+        }
+
+        queue.hold(4, 27);
+        assert_eq!(queue.waiting_bytes(), 1 + 2 + 8 + 16);
+        queue.hold(4, 26);
+        assert_eq!(queue.waiting_bytes(), 1 + 2 + 8);
+        queue.expire(2, 1);
+        assert_eq!(queue.waiting_bytes(), 2 + 8);
+        assert!(queue.take_batch(None, 9, &mut Vec::new()));
+        assert_eq!(queue.waiting_bytes(), 8);
+
+        assert_eq!(queue.rejected, [(2, Rejection::NotLeader), (4, Rejection::TooMany), (0, Rejection::NoLeader)]);
     }
 }

@@ -105,6 +105,28 @@ fn promotion_needs_a_quorum_of_started_voters() {
 }
 
 #[test]
+fn adding_or_removing_a_voter_must_leave_a_quorum_of_started_voters() {
+    // The voters with the lowest ids have started. The columns remove the first and the last.
+    for (started, voters, expected) in [
+        (0, 1, [false, false, false]),
+        (1, 1, [true, false, false]),
+        (1, 2, [false, false, true]),
+        (2, 2, [true, true, true]),
+        (2, 3, [false, false, true]),
+        (3, 3, [true, true, true]),
+        (3, 4, [true, true, true]),
+        (3, 5, [false, false, true]),
+    ] {
+        let name = |id| if id <= started { "started".to_owned() } else { String::new() };
+        let members = (1..=voters).map(|id| Member { id: MemberId(id), name: name(id), ..Member::default() });
+        let roster = Roster::restore(members, [], None, None, ConfState::default());
+
+        let [first, last] = [1, voters].map(|id| roster.can_remove_voter(MemberId(id)));
+        assert_eq!([roster.can_add_voter(), first, last], expected, "{started} of {voters}");
+    }
+}
+
+#[test]
 fn attributes_version_and_downgrade_are_stored() {
     let mut roster = Roster::default();
     accepted(&mut roster, "add 1 a", ChangeKind::AddVoter);

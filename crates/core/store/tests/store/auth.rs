@@ -35,6 +35,34 @@ fn the_roles_of_a_user_cover_a_range_together() {
 }
 
 #[test]
+fn only_an_enabled_user_with_a_password_has_a_hash() {
+    let mut without = add_user("bob");
+    without.auth_user_add.as_mut().unwrap().options = Some(proto::authpb::UserAddOptions { no_password: true });
+    let (mut store, _) = protected(vec![without]);
+
+    let hashes = ["ann", "eve", "bob"].map(|name| store.view().auth().password_hash(name));
+    assert_eq!(hashes, [Ok(Some("secret".into())), Ok(None), Err(NoPasswordUser)]);
+
+    apply(&mut store, disable()).unwrap();
+    assert_eq!(store.view().auth().password_hash("ann"), Err(AuthNotEnabled));
+}
+
+#[test]
+fn two_states_show_the_users_and_roles_that_differ() {
+    let (mut store, _) = protected(vec![add_user("bob")]);
+    let before = store.view();
+    let requests =
+        vec![change_password("ann", "bmV3"), delete_user("bob"), add_role("new"), permit("two", Read, "k", "")];
+    assert!(apply_all(&mut store, requests).refused.is_empty());
+    let after = store.view();
+
+    let users = before.auth().user_changes(after.auth()).map(|both| both.map(|user| Some(&user?.password[..])));
+    assert_eq!(Vec::from_iter(users), [[Some(&b"secret"[..]), Some(b"new")], [Some(b"secret"), None]]);
+    let roles = before.auth().role_changes(after.auth()).map(|both| both.map(|role| Some(role?.key_permission.len())));
+    assert_eq!(Vec::from_iter(roles), [[None, Some(0)], [Some(0), Some(1)]]);
+}
+
+#[test]
 fn a_reversed_range_is_decided_by_the_shape_of_the_tree() {
     let (store, ann) = protected(["b", "c", "d"].map(|key| permit("one", Read, key, "")).into());
     assert_eq!(store.view().may(&ann, Operation::Read { key: b"c", range_end: b"a" }), Ok(()), "c is the root");

@@ -53,6 +53,7 @@ fn a_nospace_alarm_refuses_commands_that_add_data() {
     assert!(apply(&mut store, revoke(7)).is_ok());
     assert!(apply(&mut store, compact(3)).is_ok());
     let empty = txn(vec![pb::request_op::Request::RequestRange(range_request("a", "", 0))]);
+    assert!(!store.view().would_diverge(empty.txn.as_ref().unwrap()));
     assert!(apply(&mut store, empty).is_ok());
     // Alarms of the same kind for different members are distinct.
     let reply = apply(&mut store, alarm(Deactivate, 0, AlarmKind::NO_SPACE)).unwrap();

@@ -55,6 +55,19 @@ fn authentication_that_only_the_log_enables_is_found() {
 }
 
 #[test]
+fn the_estimates_of_space_follow_the_data() {
+    let disk = etcd();
+    let source = Source::read(&disk, 1).unwrap();
+
+    // Each entry but the first is a put, whose row has a key and three small numbers.
+    assert_eq!(source.measure(&disk, &|_| {}).unwrap(), (APPLIED - 1) * (12 + 20));
+    assert_eq!(source.database_bytes(&disk).unwrap(), database((1..=APPLIED).map(entry)).len() as u64);
+
+    let log_bytes: usize = (APPLIED + 1..=LAST).map(|index| entry(index).data.len()).sum();
+    assert_eq!(source.log_bytes(), crate::limits::LOG_SEGMENT_BYTES + log_bytes as u64);
+}
+
+#[test]
 fn overwritten_entries_are_not_imported() {
     let disk = etcd();
     write(&disk, FILE, &log([entries(1..=LAST), vec![Record::Entry(Entry { term: Term(4), ..entry(7) })]].concat(), 7));
