@@ -28,7 +28,7 @@ pub struct Options {
     /// The commit to measure
     #[arg(long, default_value = "HEAD")]
     commit: String,
-    /// Only the mutants of the sample whose name contains this; may be repeated
+    /// Draw only from the mutants whose name contains this; may be repeated
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
 }
@@ -48,8 +48,9 @@ pub fn run(Options { seed, count, commit, only }: Options) -> Result<()> {
     }
     check_out(commit, &source)?;
 
-    let mut mutants = sample::draw(&source, &results.join("mutants.json"), seed, count)?;
+    let mut mutants = sample::shuffled(&source, &results.join("mutants.json"), seed)?;
     mutants.retain(|mutant| only.is_empty() || only.iter().any(|part| mutant.name.contains(part)));
+    mutants.truncate(count);
     check_baseline(&source, &results.join("passes"))?;
 
     let mut verdicts = Vec::new();

@@ -1,4 +1,4 @@
-//! Lists the mutants with cargo-mutants, and draws a sample of them.
+//! Lists the mutants with cargo-mutants, and orders them by a seed.
 
 use crate::{shell, tools};
 use anyhow::{Context, Result};
@@ -50,8 +50,8 @@ impl Mutant {
     }
 }
 
-/// The first `count` mutants of `source` in the order of the seed. `cache` keeps the list of all.
-pub fn draw(source: &Path, cache: &Path, seed: u64, count: usize) -> Result<Vec<Mutant>> {
+/// The mutants of `source` in the order of the seed. `cache` keeps their list.
+pub fn shuffled(source: &Path, cache: &Path, seed: u64) -> Result<Vec<Mutant>> {
     if !cache.exists() {
         let mut list = shell::cargo(&["mutants", "--list", "--json"]);
         list.args(CRATES.map(|name| format!("--package=quorate-{name}")));
@@ -63,13 +63,12 @@ pub fn draw(source: &Path, cache: &Path, seed: u64, count: usize) -> Result<Vec<
     let mutants: Option<Vec<Mutant>> = listed.iter().map(Mutant::parse).collect();
     let mut mutants = mutants.context("cannot parse the list of cargo-mutants")?;
 
-    // A mutant's rank does not depend on the others, so a new test or a change elsewhere keeps it in the sample.
+    // A mutant's rank does not depend on the others, so a change of another file keeps it in the sample.
     mutants.sort_by_cached_key(|mutant| {
         let mut hasher = DefaultHasher::new();
         (seed, &mutant.name).hash(&mut hasher);
         hasher.finish()
     });
-    mutants.truncate(count);
     Ok(mutants)
 }
 
