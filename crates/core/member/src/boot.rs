@@ -162,6 +162,7 @@ pub fn try_open(
 
     let mut lost_log_end = progress::check_logs_exist(disk, identity, matches!(start, Start::Join))?;
     create_missing_logs(disk, identity, &store, log_segment_bytes)?;
+    progress::remove_outdated_vote(disk)?;
 
     // Both logs are checked before the write-ahead log is resumed. A refused start must keep a torn tail, which shows a
     // salvage that the end of the log may be lost.
@@ -224,7 +225,7 @@ pub fn try_open(
 
     let mut core = Core::new(core, restored(&store, &recovered));
     if let Some(doubt) = doubt {
-        core.doubt_tail(doubt.committed, doubt.lacks_vote, doubt.waited);
+        core.doubt_tail(doubt.torn, doubt.waited);
     }
 
     let commit = core.status().commit;

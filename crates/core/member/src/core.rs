@@ -241,11 +241,11 @@ impl Core {
     }
 
     /// Declares that the write-ahead log may have lost its end. See [`Raft::doubt_tail`]. Earlier runs have `waited`.
-    pub(crate) fn doubt_tail(&mut self, committed: (Index, Term), lacks_vote: bool, waited: Duration) {
+    pub(crate) fn doubt_tail(&mut self, torn: raft::TornTail, waited: Duration) {
         let left = self.config.torn_tail_timeout.saturating_sub(waited);
         // A limit of many years is none.
         let ticks = left.as_millis().div_ceil(self.config.tick_ms.into()).try_into().ok();
-        self.raft.doubt_tail(raft::TornTail { committed, lacks_vote, ticks });
+        self.raft.doubt_tail(raft::TornTail { ticks, ..torn });
     }
 
     /// How much of that wait is over. Whole seconds keep the status from changing at each tick.

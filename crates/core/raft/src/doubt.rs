@@ -35,6 +35,8 @@ const PROPOSALS_MAX: usize = 16;
 pub struct TornTail {
     /// The index and term of an entry that is known to be committed, or zeros.
     pub committed: (Index, Term),
+    /// The term in doubt, if an earlier start has found the loss. Otherwise it is the restored term.
+    pub term: Option<Term>,
     /// Whether a later term or vote than the restored one may be lost too.
     pub lacks_vote: bool,
     /// How long the member waits before it accepts a loss. The ticks count only while it has no leader and after a
@@ -45,13 +47,13 @@ pub struct TornTail {
 impl Raft {
     /// Declares that the log may have lost its end. Call it before any input. No proposal of this run may equal one of
     /// an earlier run.
-    pub fn doubt_tail(&mut self, TornTail { committed: (index, term), lacks_vote, ticks }: TornTail) {
+    pub fn doubt_tail(&mut self, TornTail { committed, term, lacks_vote, ticks }: TornTail) {
         self.inquiry = Inquiry {
             doubt: Doubt::Waiting,
             last: self.tail.last_index(),
             highest_term: lacks_vote.then_some(self.term),
-            bound: (self.term, Index::MAX),
-            committed: (term, index),
+            bound: (term.unwrap_or(self.term), Index::MAX),
+            committed: (committed.1, committed.0),
             ticks_left: ticks,
             ..Inquiry::default()
         };
@@ -229,8 +231,8 @@ impl Raft {
         self.abandon_if_due();
     }
 
-    /// Moves the voters to a later term, so that their reports count. That happens only when all have answered, because
-    /// after a restart the later term would be the one in doubt, and it has no leader that could lower the bound.
+    /// Moves the voters to a later term, so that their reports count. That would depose a leader, so it waits until all
+    /// have answered, which those with a leader do not.
     fn end_term_in_doubt(&mut self) {
         let unreported: Vec<MemberId> = self.other_voters().filter(|id| !self.inquiry.ends.contains_key(id)).collect();
         if unreported.is_empty() || !self.all_other_voters(|id| self.inquiry.contacts.contains(&id)) {
@@ -286,11 +288,11 @@ impl Raft {
         }
     }
 
-    /// Whether a quorum has answered. Until then, waiting delays nothing.
+    /// Whether a quorum has answered, or a leader shows that there is one. Until then, waiting delays nothing.
     fn delays_election(&self) -> bool {
-        let Inquiry { contacts, .. } = &self.inquiry;
+        let Inquiry { contacts, has_ignored_leader, .. } = &self.inquiry;
         let has_answered = |id| (id == self.config.id || contacts.contains(&id)).then_some(true);
-        !contacts.is_empty() && matches!(self.voters.tally(has_answered), Tally::Won)
+        *has_ignored_leader || !contacts.is_empty() && matches!(self.voters.tally(has_answered), Tally::Won)
     }
 
     fn hears_leader(&self) -> bool {

@@ -40,6 +40,7 @@ impl Raft {
                 self.note_contact(message.from);
                 self.assume_vote_if_all_answered();
             }
+            MessageKind::Heartbeat => self.inquiry.has_ignored_leader = true,
             _ => {}
         }
     }
@@ -49,6 +50,7 @@ impl Raft {
             self.assume_vote();
             // A voter that has answered may have a leader, which later inquiries must not disturb.
             self.inquiry.contacts.clone_from(&self.inquiry.excused);
+            self.inquiry.has_ignored_leader = false;
         }
     }
 

@@ -88,6 +88,8 @@ pub(crate) struct Inquiry {
     pub(crate) ends: BTreeMap<MemberId, (Term, Index)>,
     /// The peers that have taken part in an election.
     pub(crate) contacts: BTreeSet<MemberId>,
+    /// Whether the member has ignored a leader, because it lacks its vote.
+    pub(crate) has_ignored_leader: bool,
     /// The voters that have lost their data.
     pub(crate) excused: BTreeSet<MemberId>,
     /// The data of this member's latest proposals.

@@ -118,7 +118,7 @@ pub const SHORT: &[Bounds] = &[
 pub const LONG: &[Bounds] = &[
     bounds("lost-vote-and-write", 2, Budget { tears: 1, ..WRITE }),
     Bounds { keeps_record: false, ..bounds("lost-record-and-write", 2, Budget { tears: 1, ..WRITE }) },
-    bounds("crash-in-doubt", 1, Budget { tears: 1, crashes: 1, ..WRITE }),
+    narrow(bounds("crash-in-doubt", 2, Budget { tears: 1, crashes: 1, ..WRITE }), 2, &[]),
     Bounds { has_pre_vote: true, ..narrow(bounds("late-report", 2, Budget { late: 1, ..TEAR }), 1, &[]) },
     Bounds {
         begins_in_doubt: true,

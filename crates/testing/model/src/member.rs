@@ -39,8 +39,8 @@ pub struct Member {
     has_pre_vote: bool,
     first_configuration: ConfState,
     pub disk: Disk,
-    /// The marker of a doubt.
-    is_marked: bool,
+    /// The marker of a doubt, with its term once a start has known that.
+    marker: Option<Option<Term>>,
     /// The writes that wait for a slow disk. `None` while the disk is fast.
     unwritten: Option<VecDeque<Write>>,
     /// The same for a slow Store.
@@ -72,7 +72,7 @@ impl Member {
             has_pre_vote,
             first_configuration,
             disk,
-            is_marked: false,
+            marker: None,
             unwritten: None,
             unapplied: None,
             applied: BASE,
@@ -101,8 +101,10 @@ impl Member {
     /// Loses everything that is not synced, and starts again with an empty Store.
     pub fn restart(&mut self) {
         self.raft = start(self.raft.id(), self.has_pre_vote, &self.first_configuration, &self.disk);
-        if self.is_marked {
-            self.raft.doubt_tail(TornTail { lacks_vote: !self.disk.has_record(), ..TornTail::default() });
+        if let Some(term) = &mut self.marker {
+            let lacks_vote = !self.disk.has_record();
+            self.raft.doubt_tail(TornTail { term: *term, lacks_vote, ..TornTail::default() });
+            *term = term.or(Some(self.raft.term())).filter(|_| !lacks_vote);
         }
 
         // A Store that is slow replays slowly too.
@@ -116,7 +118,7 @@ impl Member {
     /// Loses the last block of the log with this many synced writes, which may be none.
     pub fn tear(&mut self, writes: usize, keeps_record: bool) {
         self.disk.tear(writes, keeps_record);
-        self.is_marked = true;
+        self.marker = Some(None);
         self.restart();
     }
 
@@ -175,7 +177,7 @@ impl Member {
             }
         }
 
-        self.is_marked &= self.raft.doubt() == Doubt::Waiting;
+        self.marker.take_if(|_| self.raft.doubt() != Doubt::Waiting);
         effects
     }
 

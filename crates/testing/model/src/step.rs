@@ -126,7 +126,9 @@ fn events_at(world: &World, bounds: &Bounds, member: &Member, add: &mut dyn FnMu
     if member.leads() && budget.changes > 0 {
         let voters = raft.conf_state().voters;
         let kind = |id| if voters.contains(&id) { ChangeKind::Remove } else { ChangeKind::AddVoter };
-        IDS.into_iter().for_each(|id| add(Event::Change(kind(id), id)));
+        // The only voter would have the only copy of a write.
+        let is_allowed = |id: &MemberId| bounds.budget.tears == 0 || voters.len() > 2 || !voters.contains(id);
+        IDS.into_iter().filter(is_allowed).for_each(|id| add(Event::Change(kind(id), id)));
     }
 }
 

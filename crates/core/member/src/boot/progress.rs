@@ -9,7 +9,7 @@
 use super::open_error::OpenError;
 use super::repair::stop;
 use crate::Fault;
-use crate::dirs::{LOG, PROGRESS, STOPPED, STORE};
+use crate::dirs::{LOG, PROGRESS, STOPPED, STORE, VOTE};
 use crate::files;
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Log, Recovered};
@@ -18,6 +18,7 @@ use store::{Roster, Store, View};
 
 const ONLY_VOTER: u64 = 1;
 const UNSYNCED: u64 = 2;
+const RECORDS_VOTE: u64 = 4;
 
 /// The contents of the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +46,7 @@ impl Progress {
     /// If a disk operation fails. The call can be repeated.
     pub fn write(&self, disk: &dyn Disk) -> Result<(), Fault> {
         let Progress { identity, applied: (index, term), is_only_voter, is_synced } = *self;
-        let flags = if is_only_voter { ONLY_VOTER } else { 0 } | if is_synced { 0 } else { UNSYNCED };
+        let flags = RECORDS_VOTE | if is_only_voter { ONLY_VOTER } else { 0 } | if is_synced { 0 } else { UNSYNCED };
         files::write_record(disk, PROGRESS, &[identity.member_id.0, identity.cluster_id, index.0, term.0, flags])
     }
 
@@ -75,6 +76,15 @@ impl Progress {
     /// Whether the member on this disk may rely on finding the entry.
     pub(crate) fn is_binding(&self, disk: &dyn Disk) -> bool {
         self.is_synced && disk.syncs()
+    }
+}
+
+/// Removes the second record of the vote if the last run has not kept it current. The log may have lost a later vote, and
+/// would then agree with that record again.
+pub(super) fn remove_outdated_vote(disk: &dyn Disk) -> Result<(), Fault> {
+    match files::read_record::<5>(disk, PROGRESS)? {
+        Some([.., flags]) if flags & RECORDS_VOTE == 0 => files::remove(disk, VOTE),
+        _ => Ok(()),
     }
 }
 

@@ -4,8 +4,8 @@
 //! `member/tail-in-doubt` lasts until the peers [settle](raft::Doubt) the doubt. If they do not, or there are none, it
 //! becomes `member/possible-loss`. That lasts until all voters were checked, and a salvage reports it.
 //!
-//! The marker is empty, or has the seconds that the member has waited. The fields of [`Unchecked`] may follow them.
-//! Older builds never read it.
+//! The marker is empty, or has the seconds that the member has waited. The term in doubt may follow them, and at the end
+//! of the wait the fields of [`Unchecked`] instead.
 
 use super::open_error::OpenError;
 use super::progress::Progress;
@@ -14,16 +14,14 @@ use crate::dirs::{LOG, LOSS_ACCEPTED, POSSIBLE_LOSS, PROGRESS, TAIL_IN_DOUBT, VO
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{self, Log, Recovered, Unopened, VoteRecord};
 use crate::{Fault, files};
-use disk::Disk;
-use raft::Doubt;
+use disk::{Disk, OpenMode};
+use raft::{Doubt, TornTail};
 use std::time::Duration;
 
 /// A doubt that the peers must settle.
 pub(super) struct Unsettled {
-    /// An entry that is known to be committed, or zeros.
-    pub committed: (Index, Term),
-    /// Whether a term or a vote may be lost too.
-    pub lacks_vote: bool,
+    /// What raft must know, except for the time limit.
+    pub torn: TornTail,
     /// How long earlier runs have waited.
     pub waited: Duration,
 }
@@ -41,8 +39,10 @@ pub struct Unchecked {
 
 /// What a start knows about the end of the log.
 pub(super) struct Tail {
-    /// Whether entries may be missing that were there before this start.
-    is_suspect: bool,
+    /// Whether the last run may have written entries that are missing.
+    is_torn: bool,
+    /// The last term in which the member may have acknowledged any, unless its vote is unknown.
+    term: Term,
     /// Whether the file ends with its last record, and no orderly stop explains that.
     is_flush: bool,
     is_only_voter: bool,
@@ -66,7 +66,8 @@ impl Tail {
         let has_trace = recovered.torn_tail.is_some() || log.vote == VoteRecord::Ahead;
         let is_torn = stop.map_or(has_trace, |stop| recovered.end().0 < stop.applied.0);
         Ok(Tail {
-            is_suspect: is_torn || record.is_some(),
+            is_torn,
+            term: recovered.hard_state.term.max(recovered.end().1),
             is_flush: stop.is_none() && log.is_flush(),
             is_only_voter: is_only_voter || is_forced,
             vote: log.vote,
@@ -77,7 +78,8 @@ impl Tail {
 
     /// Keeps the evidence that resuming the log destroys.
     pub fn before_resume(&self, disk: &dyn Disk) -> Result<(), Fault> {
-        if self.is_suspect { mark(disk) } else { Ok(()) }
+        // `member/progress` stays as it is during a doubt, so it shows no further loss.
+        if self.is_torn || self.missing.is_some() && !is_in_doubt(disk)? { mark(disk) } else { Ok(()) }
     }
 
     /// Whether the file had lost its preallocated end, which no torn write explains. `log` is the resumed one.
@@ -96,16 +98,40 @@ impl Tail {
         match self.vote {
             // A record of what is left of the log would make the next start trust it. Such a member appends nothing until
             // it knows its term again.
-            VoteRecord::Unknown if is_in_doubt => files::remove(disk, VOTE)?,
+            VoteRecord::Unknown if is_in_doubt => {
+                files::remove(disk, VOTE)?;
+                if waited_and_term(disk).1.is_some() {
+                    mark(disk)?;
+                }
+            }
             VoteRecord::Unknown => log.record_vote()?,
             VoteRecord::Ahead => log.repeat_hard_state()?,
             VoteRecord::Equal => {}
         }
 
-        Ok(is_in_doubt.then(|| {
-            let waited = Duration::from_secs(numbers(disk, TAIL_IN_DOUBT).first().copied().unwrap_or(0));
-            Unsettled { committed: self.missing.unwrap_or_default(), lacks_vote, waited }
-        }))
+        if !is_in_doubt {
+            return Ok(None);
+        }
+
+        let (waited, term) = waited_and_term(disk);
+        if term.is_none() && !lacks_vote {
+            // Without it, the next start doubts its own term, which may be later and is just as safe.
+            match write_numbers(disk, [waited, self.term.0]) {
+                Err(fault) if !fault.is_full() => return Err(fault),
+                _ => {}
+            }
+        }
+
+        let term = term.filter(|term| *term <= self.term);
+        let torn = TornTail { committed: self.missing.unwrap_or_default(), term, lacks_vote, ticks: None };
+        Ok(Some(Unsettled { torn, waited: Duration::from_secs(waited) }))
+    }
+}
+
+fn waited_and_term(disk: &dyn Disk) -> (u64, Option<Term>) {
+    match numbers(disk, TAIL_IN_DOUBT)[..] {
+        [waited, term] => (waited, Some(Term(term))),
+        ref others => (others.first().copied().unwrap_or(0), None),
     }
 }
 
@@ -152,6 +178,11 @@ pub(super) fn mark(disk: &dyn Disk) -> Result<(), Fault> {
         files::remove(disk, LOSS_ACCEPTED)?;
         return files::write(disk, TAIL_IN_DOUBT, b"");
     }
+
+    // A further loss begins the doubt anew, in the current term.
+    let emptied =
+        disk.open(TAIL_IN_DOUBT, OpenMode::ReadWrite).and_then(|file| file.truncate(0).and_then(|()| file.sync()));
+    emptied.map_err(files::at(TAIL_IN_DOUBT))?;
     // The process may have exited before the marker was durable.
     disk.sync_dir(disk::parent(TAIL_IN_DOUBT)).map_err(files::at(TAIL_IN_DOUBT))
 }
@@ -161,7 +192,8 @@ pub(super) fn mark(disk: &dyn Disk) -> Result<(), Fault> {
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
 pub fn record_wait(disk: &dyn Disk, seconds: u64) -> Result<(), Fault> {
-    write_numbers(disk, [seconds])
+    let (_, term) = waited_and_term(disk);
+    write_numbers(disk, [seconds].into_iter().chain(term.map(|term| term.0)))
 }
 
 /// Records whom a wait has missed, unless checking them would prove nothing. `last` is the end of the log at the start.
@@ -262,7 +294,8 @@ pub fn conclude(disk: &dyn Disk, doubt: Doubt) -> Result<(), Fault> {
 /// If a disk operation fails.
 pub fn possible_loss(disk: &dyn Disk, log: &Recovered) -> Result<Option<String>, Fault> {
     let loss = Progress::missing_from(disk, log)?.map(|(_, loss)| loss);
-    Ok(loss.or(is_unsettled(disk)?.then(|| "a crash has torn the end of its log".to_owned())))
+    let is_torn = log.torn_tail.is_some() || is_unsettled(disk)?;
+    Ok(loss.or(is_torn.then(|| "a crash has torn the end of its log".to_owned())))
 }
 
 /// Whether a start has found that the log may have lost entries, and no peer has shown otherwise.

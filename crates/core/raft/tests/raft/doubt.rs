@@ -3,7 +3,7 @@
 use crate::cluster::*;
 use raft::*;
 
-const WITHOUT_VOTE: TornTail = TornTail { committed: (Index(0), Term(0)), lacks_vote: true, ticks: None };
+const WITHOUT_VOTE: TornTail = TornTail { committed: (Index(0), Term(0)), term: None, lacks_vote: true, ticks: None };
 
 /// Members 1 and 2 have committed "kept" while 3 lagged. All have restarted, and 2 has lost that entry. Returns its
 /// index and term.
@@ -192,6 +192,20 @@ fn a_member_without_its_vote_follows_nobody_until_it_knows_the_term_of_every_vot
 }
 
 #[test]
+fn an_operator_can_free_a_member_without_its_vote_whose_voters_were_all_replaced() {
+    let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
+    raft.doubt_tail(WITHOUT_VOTE);
+    raft.accept_loss();
+    raft.tick();
+    assert_eq!(raft.doubt(), Doubt::Waiting);
+
+    raft.step(message(MessageKind::Heartbeat, 7, 1, 5)).unwrap();
+    raft.tick();
+    raft.step(message(MessageKind::Heartbeat, 7, 1, 5)).unwrap();
+    assert_eq!((raft.doubt(), raft.leader_id()), (Doubt::Abandoned(Index(1)), MemberId(7)));
+}
+
+#[test]
 fn an_accepted_loss_allows_no_second_vote_in_a_term_that_was_heard_of() {
     let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
     raft.doubt_tail(WITHOUT_VOTE);
@@ -270,6 +284,18 @@ fn the_last_leader_is_elected_at_once_if_it_has_run_all_along() {
         assert_eq!(cluster.member(2).raft.doubt(), Doubt::Settled);
         assert_eq!(cluster.commands(2), ["kept", "unacknowledged"]);
     }
+}
+
+#[test]
+fn the_last_leader_still_counts_after_a_restart_in_a_later_term() {
+    let mut cluster = after_power_loss_of_follower(3, |_| {});
+    let led = cluster.status(1).term;
+    cluster.member(2).disk.hard_state = HardState { term: led.next(), vote: MemberId::NONE, commit: Index(3) };
+    cluster.crash(2, 0, Index(0));
+    cluster.on(2, |raft| raft.doubt_tail(TornTail { term: Some(led), ..TornTail::default() }));
+
+    cluster.run(60);
+    assert_eq!((cluster.member(2).raft.doubt(), cluster.leader()), (Doubt::Settled, Some(1)));
 }
 
 #[test]

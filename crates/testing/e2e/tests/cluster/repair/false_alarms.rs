@@ -156,7 +156,7 @@ async fn a_wait_for_all_voters_is_named_survives_restarts_and_leaves_no_warning(
     assert!(has_finding(member, "waiting"));
 
     let marker = member.data.join("member/tail-in-doubt");
-    let waited = || std::fs::read_to_string(&marker).ok()?.trim().parse::<u64>().ok();
+    let waited = || std::fs::read_to_string(&marker).ok()?.split(' ').next()?.parse::<u64>().ok();
     until("the wait is recorded", async || waited().filter(|seconds| *seconds >= 2)).await;
     member.crash();
     member.clear_log();

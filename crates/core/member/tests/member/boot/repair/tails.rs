@@ -79,6 +79,37 @@ fn a_vote_that_only_its_second_record_has_is_kept_and_proves_a_loss() {
 }
 
 #[test]
+fn a_vote_is_unknown_after_a_build_without_its_second_record_has_run() {
+    let mut progress = [IDENTITY.member_id.0, IDENTITY.cluster_id, 1, 1, 0].map(u64::to_le_bytes).concat();
+    progress.extend(crc32c::crc32c(&progress).to_le_bytes());
+    let mut files = cut(PLAIN);
+    files.insert(dirs::PROGRESS.to_owned(), progress);
+
+    let disk = disk_with(&files, 1);
+    assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
+    assert!(files.contains_key(dirs::VOTE) && !disk.exists(dirs::VOTE).unwrap());
+}
+
+#[test]
+fn the_term_in_doubt_outlasts_restarts_but_not_a_further_tear() {
+    let marker = |disk: &SimDisk| String::from_utf8(read(disk, "member")[dirs::TAIL_IN_DOUBT].clone()).unwrap();
+    let mut files = cut(PLAIN);
+    files.insert(dirs::TAIL_IN_DOUBT.to_owned(), b"7 1\n".to_vec());
+
+    let disk = disk_with(&files, 1);
+    let Opened { core, mut log, .. } = open(&disk);
+    let first = core.status().term;
+    assert_eq!(marker(&disk), format!("0 {first}\n"));
+
+    let hard_state = Some(HardState { term: first.next(), vote: MemberId::NONE, commit: Index(0) });
+    let (mark, entries) = (AppendMark::default(), Vec::new());
+    log.append(&[Append { mark, entries, hard_state, snapshot: None, must_sync: true, dropped: vec![] }]).unwrap();
+    tail::record_wait(&disk, 9).unwrap();
+    assert_eq!(open(&disk).core.status().term, first.next());
+    assert_eq!(marker(&disk), format!("9 {first}\n"));
+}
+
+#[test]
 fn an_accepted_loss_ends_no_later_doubt() {
     let disk = disk_with(&PLAIN.files(), 1);
     assert!(!tail::accept_loss(&disk).unwrap() && !tail::is_loss_accepted(&disk).unwrap());
