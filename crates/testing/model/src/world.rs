@@ -51,6 +51,7 @@ impl<T> Deref for Shared<T> {
 
 /// See the module documentation.
 #[derive(Clone, Debug, Hash)]
+#[expect(clippy::derived_hash_with_manual_eq, reason = "equal states are those with equal hashes")]
 pub struct World {
     members: [Shared<Member>; 3],
     /// The messages on their way, in the order in which they were sent.

@@ -102,7 +102,7 @@ async fn a_member_that_returns_after_the_wait_keeps_the_last_copy() {
     member.start();
     expect_values(member).await;
     let page = Page::read(&cluster);
-    let find = page.commands("The end of a log is lost").remove(1);
+    let find = page.commands("The end of a log is lost").remove(0);
     let lines = page.run(&find.replace("/var/lib/etcd/m3/data", &data.to_string_lossy())).await;
     let last: serde_json::Value =
         serde_json::from_str(lines.lines().find(|line| line.contains("bGFzdA==")).expect("an entry")).unwrap();
