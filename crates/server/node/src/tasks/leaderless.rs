@@ -93,7 +93,8 @@ fn log_unreachable(handle: &Handle, peer_urls: &[String], waited: Duration) {
         false => format!("{problem}: too few members are reachable for a quorum"),
     };
     let leader = (leader != MemberId::NONE).then(|| handle.name_of(leader));
-    tracing::warn!(?waited, leader, voters = voters.len(), needed, answer = reachable, lacking = ?unreachable, "{message}");
+    let cause = handle.wait().map(|wait| wait.to_string());
+    tracing::warn!(?waited, leader, cause, voters = voters.len(), needed, answer = reachable, lacking = ?unreachable, "{message}");
 }
 
 /// The name of each unreachable member in `among`, with the reason.
