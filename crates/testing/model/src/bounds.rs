@@ -124,7 +124,7 @@ pub const LONG: &[Bounds] = &[
         begins_in_doubt: true,
         ..narrow(bounds("second-doubt", 1, Budget { tears: 1, late: 1, ..WRITE }), 1, &[])
     },
-    narrow(bounds("lost-acknowledgements", 1, Budget { proposals: 2, slow_disks: 1, cuts: 1, ..TEAR }), 2, &[1]),
+    narrow(bounds("late-append", 1, Budget { proposals: 2, late: 1, ..TEAR }), 1, &[]),
     Bounds { voters: 2, ..narrow(bounds("promotion", 2, Budget { changes: 1, slow_stores: 1, ..TEAR }), 1, &[2]) },
     Bounds {
         voters: 1,

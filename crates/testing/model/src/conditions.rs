@@ -77,7 +77,7 @@ pub const CONDITIONS: &[Condition] = &[
         rule: "only a proposal of this run lowers the bound",
         file: DOUBT,
         edit: (" && self.inquiry.proposals.contains(&entry.data)", ""),
-        failure: ("lost-acknowledgements", LostWrite),
+        failure: ("late-append", LostWrite),
     },
     Condition {
         rule: "a member leaves the term of a leader that counts on what it has lost",

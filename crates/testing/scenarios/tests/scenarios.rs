@@ -118,10 +118,10 @@ fn a_member_that_differs_in_one_byte_is_identified_within_a_second() {
 #[test]
 fn corrupt_disks_on_any_number_of_members_cause_no_wrong_response() {
     let (mut halted, mut answered) = (0, 0);
-    for seed in 0..24 {
+    for seed in 0..48 {
         let outcome = run(Settings { unlimited_faults: true, ..Settings::of(seed) });
         halted += u32::from(outcome.halted);
         answered += outcome.counts.answered;
     }
-    assert!((4..=20).contains(&halted) && answered > 500, "{halted} of 24 halted, {answered} answers");
+    assert!((8..=40).contains(&halted) && answered > 1_000, "{halted} of 48 halted, {answered} answers");
 }
