@@ -118,6 +118,18 @@ fn a_renewal_waits_for_a_checkpoint_in_flight() {
 }
 
 #[test]
+fn a_clearing_ends_the_wait_for_all_earlier_checkpoints() {
+    let mut keeper = checkpointing();
+    keeper.due_checkpoints(10_000).expect("a checkpoint is due");
+    keeper.due_checkpoints(20_000).expect("another one is due");
+
+    assert_eq!(keeper.keep_alive(7, 30_050), Ok(Renewal::Waits(Some(Term(1)))));
+    keeper.checkpointed(7, 0, 30_100);
+    assert_eq!(keeper.cleared(7, 30_100), Ok(Renewal::Renewed(100)));
+    assert_eq!(keeper.keep_alive(7, 30_200), Ok(Renewal::Renewed(100)));
+}
+
+#[test]
 fn a_failed_clearing_is_proposed_again() {
     let mut keeper = checkpointing();
     keeper.due_checkpoints(10_000).expect("a checkpoint is due");

@@ -192,6 +192,16 @@ fn a_member_without_its_vote_follows_nobody_until_it_knows_the_term_of_every_vot
 }
 
 #[test]
+fn a_member_without_its_vote_refuses_a_pre_vote_and_tells_its_term() {
+    let mut raft = standalone(1, 3, HardState { term: Term(2), vote: MemberId::NONE, commit: Index(0) }, &[1]);
+    raft.doubt_tail(WITHOUT_VOTE);
+    raft.step(Message { index: Index(9), log_term: Term(2), ..message(MessageKind::PreVote, 2, 1, 3) }).unwrap();
+
+    let responses: Vec<_> = take_all(&mut raft).iter().map(|it| (it.kind, it.term, it.reject)).collect();
+    assert_eq!(responses, [(MessageKind::PreVoteResp, Term(2), true)]);
+}
+
+#[test]
 fn an_operator_can_free_a_member_without_its_vote_whose_voters_were_all_replaced() {
     let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
     raft.doubt_tail(WITHOUT_VOTE);

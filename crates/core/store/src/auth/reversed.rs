@@ -97,3 +97,34 @@ fn rotate(mut parent: Box<Node>, mut child: Box<Node>, side: usize) -> Box<Node>
     child.children[1 - side] = Some(parent);
     child
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The nodes in preorder, with the red ones in capitals.
+    fn shape(tree: &Tree) -> String {
+        let Some(node) = tree else { return String::new() };
+        let Bound::Key(key) = &node.span.start else { panic!("each span has a key") };
+        let letter = char::from(if node.is_red { key[0].to_ascii_uppercase() } else { key[0] });
+        format!("{letter}{}{}", shape(&node.children[0]), shape(&node.children[1]))
+    }
+
+    #[test]
+    fn insertions_recolour_and_rotate_as_in_the_textbook() {
+        for (keys, expected) in [
+            ("ab", "aB"),
+            ("abc", "bAC"),
+            ("cab", "bAC"),
+            ("acb", "bAC"),
+            ("abcd", "bacD"),
+            ("abcde", "badCE"),
+            ("abcdef", "baDceF"),
+            ("abcdefgh", "dBacFegH"),
+            ("fedcba", "eCbAdf"),
+        ] {
+            let spans = keys.bytes().map(|key| Span { start: Bound::Key(vec![key].into()), end: Bound::Infinite });
+            assert_eq!(shape(&build(spans)), expected, "{keys}");
+        }
+    }
+}

@@ -299,6 +299,26 @@ fn the_work_of_a_request_counts_searches_and_compares() {
 }
 
 #[test]
+fn the_work_of_a_txn_counts_the_keys_that_its_operations_return() {
+    use pb::request_op::Request::{RequestDeleteRange, RequestPut, RequestRange, RequestTxn};
+    let view = filled(&disk(), 300, 1).view();
+    let otherwise =
+        |request| pb::TxnRequest { failure: vec![pb::RequestOp { request: Some(request) }], ..Default::default() };
+    let delete =
+        |prev_kv| RequestDeleteRange(pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv });
+
+    for (request, work) in [
+        (RequestRange(range_request("k", "l", 0)), 300),
+        (delete(true), 300),
+        (delete(false), 0),
+        (RequestTxn(otherwise(delete(true))), 300),
+        (RequestPut(put_request("k", "", 0)), 0),
+    ] {
+        assert_eq!(view.txn_work(&otherwise(request.clone())), work, "{request:?}");
+    }
+}
+
+#[test]
 fn the_work_of_a_filter_by_revision_counts_deleted_keys() {
     let mut store = filled(&disk(), 300, 1);
     apply(&mut store, delete("k", "l")).unwrap();
