@@ -294,7 +294,8 @@ async fn shut_down(
         running.handle.begin_drain();
         let timeout = if had_failed { FAILED_DRAIN_TIMEOUT } else { drain::TIMEOUT };
         tokio::select! {
-            _ = tokio::time::timeout(timeout, stop.closed()) => {}
+            () = stop.closed() => {}
+            () = tokio::time::sleep(timeout) => tracing::warn!(?timeout, "cutting off the requests that are still running"),
             () = failed(state), if !had_failed => {}
         }
 

@@ -19,14 +19,14 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use hyper::upgrade::{self, OnUpgrade};
 use hyper_util::rt::TokioIo;
-use net::drain::{self, Stopped};
+use net::drain::{Busy, Stopped};
 use net::page::{Body, full_body};
 use net::shutdown_signal;
 use net::turn::take_turns;
 use proto::methods;
 use sha1::{Digest, Sha1};
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
@@ -120,18 +120,18 @@ async fn serve<F: Future<Output = Response<Body>>>(
 
     let stopped = head.extensions.remove::<Stopped>();
     let is_lasting = routes::find(head.uri.path()).is_some_and(methods::Method::is_lasting);
-    let is_awaited = AtomicBool::new(false);
+    let busy = Busy::default();
     let stopping = async {
         let Some(Stopped(stopped)) = &stopped else { return std::future::pending().await };
         shutdown_signal(stopped.clone()).await;
-        drain::until_idle(|| is_awaited.load(Ordering::Relaxed)).await;
+        busy.until_idle().await;
     };
 
     let (chunks, received) = mpsc::channel(1);
     let reading = async {
         while let Some(message) = incoming.next().await {
             if message.is_text() || message.is_binary() {
-                is_awaited.store(!is_lasting, Ordering::Relaxed);
+                busy.set(!is_lasting);
                 let _not_needed = chunks.send(message.into_data()).await;
             }
         }

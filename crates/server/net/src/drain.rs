@@ -24,11 +24,25 @@ pub struct Lasting;
 #[derive(Clone, Debug)]
 pub struct Stopped(pub watch::Receiver<bool>);
 
-/// Resolves when [`IDLE_TIMEOUT`] has passed and the connection has no request that `is_awaited`.
-pub async fn until_idle(is_awaited: impl Fn() -> bool) {
-    tokio::time::sleep(IDLE_TIMEOUT).await;
-    while is_awaited() {
-        tokio::time::sleep(IDLE_TIMEOUT).await;
+/// Whether a connection has a request that a stop waits for.
+#[derive(Clone, Default)]
+pub struct Busy(watch::Sender<bool>);
+
+impl Busy {
+    /// Records the state of the connection.
+    pub fn set(&self, is_busy: bool) {
+        self.0.send_replace(is_busy);
+    }
+
+    /// Resolves when the connection has been idle for [`IDLE_TIMEOUT`] since this call.
+    pub async fn until_idle(&self) {
+        let mut state = self.0.subscribe();
+        loop {
+            drop(state.wait_for(|is_busy| !is_busy).await);
+            if tokio::time::timeout(IDLE_TIMEOUT, state.wait_for(|is_busy| *is_busy)).await.is_err() {
+                return;
+            }
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The background tasks of a member. They use it through its [`Handle`](crate::Handle), as a client does.
 
 pub(crate) mod chain;
+mod changes;
 mod cluster;
 mod cluster_events;
 mod cluster_version;

@@ -149,6 +149,7 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     remote.set_version(header(headers, "x-server-version").and_then(Version::parse));
     let inbox = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
     remote.activate();
+    transport.changed.send_replace(());
     tracing::info!(
         "stream-writer-type" = kind.title(),
         "remote-peer-id" = %from.hex(),

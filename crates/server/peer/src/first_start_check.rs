@@ -79,6 +79,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                         cluster.summary.as_ref(),
                         is_current,
                     );
+                    transport.changed.send_replace(());
                     may_have_quorum = cluster.members.iter().any(|member| member.id == me)
                         && cluster.summary.as_ref().is_none_or(|summary| summary.has_leader);
 

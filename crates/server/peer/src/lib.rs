@@ -124,6 +124,7 @@ impl Peers {
             changing: locks::Mutex::default(),
             sender_filter: SenderFilter::default(),
             strangers: Default::default(),
+            changed: Default::default(),
             last_round: tokio::sync::Mutex::default(),
             has_quorum_of_witnesses: Default::default(),
             verdicts: locks::Mutex::default(),
@@ -158,6 +159,7 @@ impl Peers {
     /// Accepts the messages of all peers from now on. Called once a checked member is the leader.
     pub fn end_first_start_check(&self) {
         self.transport.sender_filter.end();
+        self.transport.changed.send_replace(());
     }
 
     /// Whether the first-start check has found only peers whose history is unconfirmed.
@@ -223,6 +225,12 @@ impl Peers {
         }
         self.transport.strangers.retain(|id| after.members.contains_key(&id));
         self.transport.remotes.store(Arc::new(after));
+        self.transport.changed.send_replace(());
+    }
+
+    /// Reports each change of the set of peers, each new connection of one, and each step of the first-start check.
+    pub fn changes(&self) -> tokio::sync::watch::Receiver<()> {
+        self.transport.changed.subscribe()
     }
 
     /// Sends Core's messages without blocking. If a queue is full, the message is dropped and the peer is reported as

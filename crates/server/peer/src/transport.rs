@@ -37,6 +37,8 @@ pub(super) struct Transport {
     /// Drops the messages of unchecked peers during a first start.
     pub sender_filter: SenderFilter,
     pub strangers: Strangers,
+    /// See [`Peers::changes`](crate::Peers::changes).
+    pub changed: tokio::sync::watch::Sender<()>,
     pub witness_reports: Mutex<WitnessReports>,
     /// When the last round of questions to the witnesses began. It is locked during a round.
     pub last_round: tokio::sync::Mutex<Option<tokio::time::Instant>>,

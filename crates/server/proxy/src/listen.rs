@@ -9,12 +9,12 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use net::connections::{CLIENTS, METRICS};
-use net::{Accepted, Edge, Endpoint, accept, drain, http1, shutdown_signal};
+use net::drain::Busy;
+use net::{Accepted, Edge, Endpoint, accept, http1, shutdown_signal};
 use std::convert::Infallible;
 use std::io::Cursor;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 
@@ -60,9 +60,9 @@ pub async fn serve_metrics(endpoint: Endpoint, edge: &Edge, proxy: Arc<Proxy>, s
 async fn serve_pages(accepted: Accepted, proxy: &Proxy, port: Port, stopped: watch::Receiver<bool>) {
     let (reader, writer) = tokio::io::split(accepted.stream);
     let stream = tokio::io::join(Cursor::new(accepted.first).chain(reader), writer);
-    let has_request = AtomicBool::new(false);
+    let busy = Busy::default();
     let answer = service_fn(|request: http::Request<Incoming>| {
-        has_request.store(true, Ordering::Relaxed);
+        busy.set(true);
         let (head, _) = request.into_parts();
         async move { Ok::<_, Infallible>(pages::answer(proxy, head.method, head.uri, port).await) }
     });
@@ -77,6 +77,6 @@ async fn serve_pages(accepted: Accepted, proxy: &Proxy, port: Port, stopped: wat
     }
     tokio::select! {
         _ended = connection => {}
-        () = drain::until_idle(|| has_request.load(Ordering::Relaxed)) => {}
+        () = busy.until_idle() => {}
     }
 }

@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use net::connections::Slot;
-use net::drain::{self, Lasting, Stopped, Undelivered};
+use net::drain::{Busy, Lasting, Stopped, Undelivered};
 use net::http1::{self, HalfClose};
 use net::{Accepted, shutdown_signal};
 use node::Handle;
@@ -22,7 +22,6 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tls::Stream;
@@ -58,23 +57,24 @@ pub(super) async fn serve(
     }
     let half_close = HalfClose::default();
     // Whether the latest request ends by itself. hyper closes a connection that is between two requests.
-    let is_awaited = Arc::new(AtomicBool::new(false));
+    let busy = Busy::default();
     let answer = service_fn(|request: Request<Incoming>| {
         // As in etcd, a half-close cancels a call of the gateway. This includes the paths below `/v3beta/`.
         let may_wait = handle.settings().enable_v2 && v2::may_wait(request.uri());
         let is_call = ["/v3", console::API].iter().any(|prefix| request.uri().path().starts_with(prefix));
         half_close.allow(!may_wait && !is_call);
-        is_awaited.store(true, Ordering::Relaxed);
+        busy.set(true);
 
         let mut request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
         if request.headers().contains_key(UPGRADE) {
             request.extensions_mut().insert(Stopped(stopped.clone()));
         }
-        let (site, is_awaited) = (site.clone(), is_awaited.clone());
+        let site = site.clone();
+        let busy = busy.clone();
         async move {
             let _turn = uploads::pace(&mut request, &site.client.flow);
             let response = site.answer(request).await;
-            is_awaited.store(response.extensions().get::<Lasting>().is_none(), Ordering::Relaxed);
+            busy.set(response.extensions().get::<Lasting>().is_none());
             Ok::<_, Infallible>(response)
         }
     });
@@ -91,7 +91,7 @@ pub(super) async fn serve(
             connection.as_mut().graceful_shutdown();
             tokio::select! {
                 _ended = tokio::time::timeout(limits.stop_timeout, connection) => {}
-                () = drain::until_idle(|| is_awaited.load(Ordering::Relaxed)) => {}
+                () = busy.until_idle() => {}
             }
         }
     }

@@ -8,6 +8,7 @@
 mod results;
 mod schedule;
 
+use super::changes::Changes;
 use super::markers::with_marker;
 use crate::handle::Handle;
 use crate::handle::reference::{self, Reference, undecided};
@@ -22,14 +23,14 @@ use schedule::{Pace, Schedule};
 use std::time::{Duration, Instant};
 use store::{Alarm, AlarmKind};
 
-/// How often the task looks whether a round is due.
+/// How often the task looks whether a round is due. That depends on applied entries, which notify nobody.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the member stops. Members of Quorate that are added later compare their own keys.
 pub async fn compare_keys(handle: Handle, disk: OsDisk) {
+    let mut changes = Changes::of(&handle);
     while !handle.view().has_inherited_chain() && handle.peers().etcd_members().is_empty() {
-        tokio::time::sleep(2 * POLL_INTERVAL).await;
-        if handle.is_stopping() {
+        if !changes.next().await {
             return;
         }
     }
@@ -69,11 +70,20 @@ pub async fn compare_keys(handle: Handle, disk: OsDisk) {
         }
 
         let verdict = results.verdict();
-        if let Some(keys) = verdict.filter(|_| verdict != recorded && !handle.is_stopping()) {
+        if let Some(keys) = verdict
+            && verdict != recorded
+            && !handle.is_stopping()
+        {
             with_marker(&disk, move |disk| record_keys(disk, keys)).await;
             recorded = verdict;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+
+        let is_done = results.open().is_empty() && results.differing().is_empty();
+        if !is_done || !handle.peers().etcd_members().is_empty() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        } else if !changes.next().await {
+            return;
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 //! A new member that waits for its first quorum serves no requests, so its log is the only source of diagnostics. This
 //! module changes no state.
 
+use super::changes::Changes;
 use crate::handle::Handle;
 use backoff::Backoff;
 use member::ids::MemberId;
@@ -19,7 +20,11 @@ const ANSWER_TIME: Duration = Duration::from_millis(300);
 /// Says what the start [waits](Handle::wait) for, and again when the awaited members change.
 pub async fn report_awaited(handle: Handle) {
     let mut logged = None;
+    let mut changes = Changes::of(&handle);
+    let mut statuses = handle.status_changes();
+
     loop {
+        // A member that answers in this time is not worth a line.
         tokio::time::sleep(ANSWER_TIME).await;
         let wait = handle.wait();
         let awaited = match &wait {
@@ -30,10 +35,18 @@ pub async fn report_awaited(handle: Handle) {
         match wait {
             Some(wait) if logged != awaited => tracing::warn!(awaited, reason = wait.reason(), "{}", wait.subject()),
             // A member in doubt may lose its leader, or have yet to learn who the voters are.
-            None if handle.status().doubt != raft::Doubt::Waiting || handle.is_stopping() => return,
+            None if handle.status().doubt != raft::Doubt::Waiting => return,
             _ => {}
         }
         logged = awaited;
+
+        let is_running = tokio::select! {
+            is_running = changes.next() => is_running,
+            changed = statuses.changed() => changed.is_ok(),
+        };
+        if !is_running {
+            return;
+        }
     }
 }
 

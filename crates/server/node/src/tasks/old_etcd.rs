@@ -1,13 +1,10 @@
 //! Releases of etcd that apply some entries differently (docs/internals/differences.md, "Mixed clusters").
 
+use super::changes::Changes;
 use crate::handle::Handle;
 use member::ids::MemberId;
 use std::collections::BTreeSet;
-use std::time::Duration;
 use syntax::Version;
-
-/// How often the versions of the peers are looked at. They are known from their connections.
-const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The connected members with such a release, each with its version.
 fn peers(handle: &Handle) -> Vec<(MemberId, Version)> {
@@ -19,8 +16,9 @@ fn peers(handle: &Handle) -> Vec<(MemberId, Version)> {
 /// Warns once of each member with such a release.
 pub async fn warn_of_old_etcd(handle: Handle) {
     let mut logged = BTreeSet::new();
+    let mut changes = Changes::of(&handle);
 
-    while !handle.is_stopping() {
+    loop {
         for (id, version) in peers(&handle).into_iter().filter(|peer| logged.insert(*peer)) {
             tracing::warn!(
                 "remote-peer-id" = id.hex(),
@@ -29,6 +27,9 @@ pub async fn warn_of_old_etcd(handle: Handle) {
                 "a member runs a release of etcd that applies some requests differently, so the members' keys can diverge"
             );
         }
-        tokio::time::sleep(INTERVAL).await;
+
+        if !changes.next().await {
+            return;
+        }
     }
 }

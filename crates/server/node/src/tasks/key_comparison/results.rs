@@ -82,7 +82,8 @@ impl Results {
     /// Records a round in a cluster of this many `members`.
     pub fn record(&mut self, round: Vec<(MemberId, KeyComparison)>, members: usize) -> Next {
         let is_different = round.iter().any(|(_, comparison)| comparison.outcome() == Different);
-        let (mut agreeing, mut differing) = (BTreeSet::from([self.me]), BTreeSet::new());
+        let mut agreeing = BTreeSet::from([self.me]);
+        let mut differing = BTreeSet::new();
         for (id, comparison) in round {
             let peer = self.peers.entry(id).or_default();
             match comparison.outcome() {
@@ -108,8 +109,10 @@ impl Results {
 
 impl Peer {
     fn record(&mut self, id: MemberId, comparison: KeyComparison) {
-        let (id, revision) = (id.hex(), comparison.revision);
-        let (before, outcome) = (self.comparison.outcome(), comparison.outcome());
+        let id = id.hex();
+        let revision = comparison.revision;
+        let before = self.comparison.outcome();
+        let outcome = comparison.outcome();
 
         match outcome {
             Equal => {
@@ -156,7 +159,8 @@ mod tests {
             (&[Different], &[0]),
             (&[Equal, Different, Different], &[0]),
         ] {
-            let (mut results, members) = (Results::new(MemberId(1)), outcomes.len() + 1);
+            let mut results = Results::new(MemberId(1));
+            let members = outcomes.len() + 1;
             assert_eq!(round(&mut results, members, outcomes), Next::AskAll);
             assert_eq!(results.verdict(), None);
 
