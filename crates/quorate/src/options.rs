@@ -14,7 +14,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         member_id,
         cluster_id,
         name: config.name.clone(),
-        data_dir: offline::advice::argument(&config.data_dir),
+        data_dir: std::path::absolute(&config.data_dir).as_ref().unwrap_or(&config.data_dir).display().to_string(),
         repairs: Default::default(),
         kept: Default::default(),
         audit: None,

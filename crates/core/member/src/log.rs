@@ -35,7 +35,7 @@ pub(crate) use recover::Unopened;
 pub use retained::Release;
 pub(crate) use scan::{End, intact_end, scan_end};
 pub use scan::{Hidden, Scanned, scan};
-pub(crate) use vote::VoteRecord;
+pub(crate) use vote::{VoteRecord, recover as recover_vote};
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
 const GROWTH_FACTOR_MAX: u64 = 16;
@@ -282,8 +282,14 @@ impl Log {
     /// Appends the hard state again, unless the disk is full. That record stays as it is, because the log may have lost a
     /// later vote.
     pub(crate) fn repeat_hard_state(&mut self) -> Result<(), Fault> {
-        let (mark, hard_state) = (AppendMark::default(), Some(self.hard_state));
-        let append = Append { mark, entries: vec![], hard_state, snapshot: None, must_sync: true, dropped: vec![] };
+        let append = Append {
+            mark: AppendMark::default(),
+            entries: vec![],
+            hard_state: Some(self.hard_state),
+            snapshot: None,
+            must_sync: true,
+            dropped: vec![],
+        };
 
         match self.write(&[append], || {}) {
             Err(fault) if !fault.is_full() => Err(fault),

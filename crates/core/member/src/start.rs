@@ -37,7 +37,7 @@ mod survey;
 mod wait;
 
 pub use cases::Guard;
-pub use decision::{Mismatch, Outcome, Refusal};
+pub use decision::{Mismatch, Outcome, Refusal, RejoinCall};
 pub use driver::{Driver, GRACE_MAX, Runtime};
 pub use flags::{Flags, InitialCluster, InitialRestore};
 pub use local::{Damage, LocalState, Stage};

@@ -347,6 +347,12 @@ pub struct Observation {
     /// Absent unless it was asked for, for etcd, and for older versions of Quorate.
     #[prost(message, optional, tag = "54")]
     pub record: ::core::option::Option<Record>,
+    /// The names of the voters that it waits for, because its write-ahead log may have lost its end.
+    #[prost(string, repeated, tag = "55")]
+    pub awaited_voters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The absolute path of its data directory. Empty unless it waits for voters.
+    #[prost(string, tag = "56")]
+    pub data_dir: ::prost::alloc::string::String,
 }
 /// What a member remembers. Times are by its own clock.
 #[derive(Clone, PartialEq, ::prost::Message)]

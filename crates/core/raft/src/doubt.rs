@@ -177,7 +177,7 @@ impl Raft {
     /// Answers an inquiry with this member's term, the end of its log, and the last term that it has led in this run. A
     /// leader tells none, because its log still grows.
     pub(crate) fn describe_log(&self, response: &mut Message) {
-        let led = self.last_led.filter(|_| !matches!(self.state, State::Leader(_)));
+        let led = if matches!(self.state, State::Leader(_)) { None } else { self.last_led };
 
         (response.log_term, response.index) = self.log_end();
         response.commit = Index(self.term.0);

@@ -166,9 +166,11 @@ impl Iterator for History {
 /// See [`View::compaction_that_frees`](crate::View::compaction_that_frees).
 pub(crate) fn compaction_that_frees(context: &ReadContext<'_>, bytes: u64) -> Option<(i64, u64)> {
     let ReadContext { log, compacted, .. } = *context;
-    let (mut best, mut freed) = (None, 0);
+    let mut best = None;
+    let mut freed = 0;
     // A compaction keeps the tombstones of its own revision, so they count from the next one on.
-    let (mut revision, mut tombstone_bytes) = (compacted, 0);
+    let mut revision = compacted;
+    let mut tombstone_bytes = 0;
 
     for Found { entry, .. } in log.walk_from(Revision { main: compacted + 1, sub: 0 }, 0) {
         let is_next = std::mem::replace(&mut revision, entry.revision.main) != entry.revision.main;

@@ -115,6 +115,10 @@ fn read_state(observation: &mut Observation, sample: &Sample<'_>) {
         "quorate_last_repair_timestamp_seconds" if value > 0.0 => {
             observation.repairs.push(Repair { kind: sample.label("kind"), time: value, files: sample.label("files") });
         }
+        "quorate_awaited_voters" if value > 0.0 => {
+            observation.awaited_voters.push(sample.label("voter"));
+            observation.data_dir = sample.label("data_dir");
+        }
         "quorate_tls_rotation_in_progress" => observation.is_rotating |= value > 0.0,
         "quorate_tls_certificate_not_after_seconds" => observation.certificates.push(Certificate {
             source: sample.label("file"),

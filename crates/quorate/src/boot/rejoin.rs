@@ -9,25 +9,18 @@ use config::Config;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use member::ids::MemberId;
-use member::rejoin::{Request, is_successor};
-use member::start::{Plan, Reply};
+use member::rejoin::is_successor;
+use member::start::{Plan, RejoinCall, Reply};
 use peer::{Callback, RejoinError};
 
-/// Sends `request` to the peers at `urls`, and listens at this member's peer URLs meanwhile, where the leader looks for
-/// the sender.
+/// Sends the request, and listens at this member's peer URLs meanwhile, where the leader looks for the sender.
 ///
 /// # Errors
 /// If this member's URLs are in use, or its ports cannot be opened.
-pub async fn ask_leader(
-    surveyor: Surveyor<'_>,
-    ports: &PeerPorts<'_>,
-    request: &Request,
-    cluster_id: u64,
-    urls: &[String],
-) -> Result<Reply, StartError> {
+pub async fn ask_leader(surveyor: Surveyor<'_>, ports: &PeerPorts<'_>, call: &RejoinCall) -> Result<Reply, StartError> {
     // This process serves no member list yet, so an answer at its own URLs comes from the member that it would have
     // removed.
-    let own = join_all(request.peer_urls.iter().map(|url| surveyor.peer(url))).await;
+    let own = join_all(call.request.peer_urls.iter().map(|url| surveyor.peer(url))).await;
     if let Some(running) = own.iter().flatten().next() {
         return Err(StartError::Config(format!(
             "cannot rejoin (--auto-rejoin): a member is still running at {}. If this configuration is a copy, give it its \
@@ -37,7 +30,7 @@ pub async fn ask_leader(
     }
 
     let (callback, _files) = ports.open().await?;
-    Ok(match callback.during(ask_all(surveyor, &callback, request, cluster_id, urls)).await {
+    Ok(match callback.during(ask_all(surveyor, &callback, call)).await {
         Ok(id) => Reply::Granted(id),
         Err(error) => Reply::Refused { reason: error.to_string(), is_final: error.is_final() },
     })
@@ -47,13 +40,10 @@ pub async fn ask_leader(
 async fn ask_all(
     Surveyor { config, dialer }: Surveyor<'_>,
     callback: &Callback,
-    request: &Request,
-    cluster_id: u64,
-    urls: &[String],
+    call: &RejoinCall,
 ) -> Result<MemberId, RejoinError> {
     let timeout = 2 * member::limits::request_timeout(config.election_timeout);
-    let requests =
-        urls.iter().map(|url| peer::request_rejoin(dialer, callback, url, cluster_id, request.clone(), timeout));
+    let requests = call.urls.iter().map(|url| peer::request_rejoin(dialer, callback, url, call, timeout));
     let mut answers: FuturesUnordered<_> = requests.collect();
 
     let mut errors = Vec::new();

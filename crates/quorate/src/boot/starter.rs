@@ -81,7 +81,9 @@ impl<'a> Starter<'a> {
             );
         }
 
-        if let Some(roster) = self.driver.local().roster().filter(|_| plan.has_other_list) {
+        if plan.has_other_list
+            && let Some(roster) = self.driver.local().roster()
+        {
             tracing::warn!(
                 members = Vec::from_iter(roster.members().map(|member| member.name.as_str())).join(","),
                 advice = "start these members with the earlier list, because they may have data. If none has, delete this \

@@ -11,8 +11,7 @@ use disk::{DirectoryLock, OsDisk};
 use futures_util::future::LocalBoxFuture;
 use member::ids::{Index, MemberId};
 use member::log::Identity;
-use member::rejoin::Request;
-use member::start::{Damage, Flags, LocalState, Questions, Reply, Runtime, Survey};
+use member::start::{Damage, Flags, LocalState, Questions, RejoinCall, Reply, Runtime, Survey};
 use std::time::{Duration, Instant};
 
 /// Reads the backup of `--initial-restore-from`.
@@ -108,8 +107,8 @@ impl Runtime for Steps<'_> {
         self.surveyor.ask(flags, questions, survey).await;
     }
 
-    async fn ask_leader(&mut self, request: &Request, cluster_id: u64, urls: &[String]) -> Result<Reply, StartError> {
-        rejoin::ask_leader(self.surveyor, &self.peer_ports, request, cluster_id, urls).await
+    async fn ask_leader(&mut self, call: &RejoinCall) -> Result<Reply, StartError> {
+        rejoin::ask_leader(self.surveyor, &self.peer_ports, call).await
     }
 
     async fn repair(&mut self, flags: &Flags, damage: &mut Damage) -> Result<bool, StartError> {

@@ -190,7 +190,8 @@ async fn search_history(handle: &Handle) -> Result<Option<Search>, Error> {
     let Some((wanted, quota)) = bytes_to_free(handle).zip(handle.settings().quota_bytes) else { return Ok(None) };
 
     let view = handle.view();
-    let (compacted, in_use) = (view.compacted(), view.size_in_use_bytes());
+    let compacted = view.compacted();
+    let in_use = view.size_in_use_bytes();
     let began = Instant::now();
     let found = net::blocking(move || view.compaction_that_frees(wanted)).await;
 

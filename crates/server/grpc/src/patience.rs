@@ -25,7 +25,8 @@ impl Patience {
 
     /// Whether to keep the connection open. Its socket has `undelivered_bytes`.
     pub fn lasts(&mut self, shared: &Mutex<Shared>, undelivered_bytes: usize) -> bool {
-        let (shared, now) = (shared.lock(), Instant::now());
+        let shared = shared.lock();
+        let now = Instant::now();
         let is_behind = shared.http2.has_undelivered_response(undelivered_bytes);
         self.was_behind |= is_behind;
         if is_behind || shared.http2.has_requests() {

@@ -284,7 +284,7 @@ impl Handle {
     /// increase to a counter.
     pub fn refresh_metrics(&self) {
         let view = self.view();
-        metrics::refresh(&self.status(), &view, self.settings(), self.other_histories().len());
+        metrics::refresh(&self.status(), &view, self.settings(), self.other_histories().len(), self.wait());
         self.peers().refresh_metrics(view.roster().members().map(|member| member.id));
     }
 

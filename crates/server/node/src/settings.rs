@@ -18,7 +18,7 @@ pub struct Settings {
     pub restore_token: String,
     /// `--name`
     pub name: String,
-    /// `--data-dir`, as an argument for a shell.
+    /// `--data-dir`, as an absolute path.
     pub data_dir: String,
     /// The repairs of its data, and the possible losses.
     pub repairs: Arc<Repairs>,

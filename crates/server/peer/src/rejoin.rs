@@ -11,6 +11,7 @@ use super::transport::Transport;
 use http::{Method, StatusCode};
 use member::ids::MemberId;
 use member::rejoin::{Refusal, Request};
+use member::start::RejoinCall;
 use net::Dialer;
 use net::http_client::{self, Connection};
 use serde::{Deserialize, Serialize};
@@ -29,13 +30,20 @@ struct Body {
     stored: Option<u64>,
     /// See `proof`. Older builds neither send nor read it.
     token: Option<String>,
+    /// See [`RejoinCall::is_empty`].
+    #[serde(default)]
+    is_empty: bool,
 }
 
 pub(super) async fn handle(transport: &Transport, body: &[u8]) -> Reply {
     match serde_json::from_slice(body) {
-        Ok(Body { cluster_id, peer_urls, old, stored, token }) if cluster_id == transport.identity.cluster_id => {
+        Ok(Body { cluster_id, peer_urls, old, stored, token, is_empty })
+            if cluster_id == transport.identity.cluster_id =>
+        {
             let request = Request { peer_urls, old: old.map(MemberId), stored: stored.map(MemberId) };
-            report_lost_voter(transport, &request, token.as_deref()).await;
+            if is_empty {
+                report_lost_voter(transport, &request, token.as_deref()).await;
+            }
             reply::json(to_json(&decide(transport, request, token).await.map(|id| id.0)))
         }
         Ok(_) => text(StatusCode::PRECONDITION_FAILED, "the request is for another cluster"),
@@ -103,14 +111,20 @@ pub async fn request_rejoin(
     dialer: &Dialer,
     callback: &Callback,
     url: &str,
-    cluster_id: u64,
-    Request { peer_urls, old, stored }: Request,
+    call: &RejoinCall,
     timeout: Duration,
 ) -> Result<MemberId, RejoinError> {
     let failed = |error: &dyn std::fmt::Display| RejoinError::Failed(format!("{url}: {error}"));
-    let token = Some(callback.token.to_string());
-    let (old, stored) = (old.map(|id| id.0), stored.map(|id| id.0));
-    let body = http_client::full_body(to_json(&Body { cluster_id, peer_urls, old, stored, token }).into());
+    let body = Body {
+        cluster_id: call.cluster_id,
+        peer_urls: call.request.peer_urls.clone(),
+        old: call.request.old.map(|id| id.0),
+        stored: call.request.stored.map(|id| id.0),
+        token: Some(callback.token.to_string()),
+        is_empty: call.is_empty,
+    };
+    let body = http_client::full_body(to_json(&body).into());
+
     let exchange = async {
         let mut connection = Connection::open(dialer, url, timeout, timeout).await?;
         let response = connection.request(http_client::request(Method::POST, url, PATH, body)).await?;

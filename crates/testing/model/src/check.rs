@@ -96,7 +96,8 @@ fn describe(path: Path<World, Step>) -> String {
     let mut text = String::new();
     for (world, step) in path.into_vec() {
         let members = world.members().map(|member| {
-            let (raft, last) = (&member.raft, member.raft.last_index());
+            let raft = &member.raft;
+            let last = member.raft.last_index();
             let end = raft.term_of(last).unwrap_or_default();
             format!("{:?} in {}, {last}@{end} commit {}", raft.role(), raft.term(), raft.commit())
         });

@@ -52,7 +52,7 @@ pub const CONDITIONS: &[Condition] = &[
     Condition {
         rule: "a leader that has restarted does not lower the bound",
         file: DOUBT,
-        edit: ("let led = self.last_led.filter(", "let led = Some(self.tail.last_term()).filter("),
+        edit: ("{ None } else { self.last_led }", "{ None } else { Some(self.tail.last_term()) }"),
         failure: ("lost-write", LostWrite),
     },
     Condition {

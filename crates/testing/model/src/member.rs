@@ -104,7 +104,7 @@ impl Member {
         if let Some(term) = &mut self.marker {
             let lacks_vote = !self.disk.has_record();
             self.raft.doubt_tail(TornTail { term: *term, lacks_vote, ..TornTail::default() });
-            *term = term.or(Some(self.raft.term())).filter(|_| !lacks_vote);
+            *term = if lacks_vote { None } else { term.or(Some(self.raft.term())) };
         }
 
         // A Store that is slow replays slowly too.

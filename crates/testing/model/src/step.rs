@@ -94,8 +94,10 @@ fn link_of(message: &Message) -> [MemberId; 2] {
 }
 
 fn events_at(world: &World, bounds: &Bounds, member: &Member, add: &mut dyn FnMut(Event)) {
-    let (budget, raft) = (world.budget, &member.raft);
-    let ([has_slow_disk, has_slow_store], [has_unwritten, has_unapplied]) = (member.is_slow(), member.has_backlog());
+    let budget = world.budget;
+    let raft = &member.raft;
+    let [has_slow_disk, has_slow_store] = member.is_slow();
+    let [has_unwritten, has_unapplied] = member.has_backlog();
     let may_be_slow = bounds.slow.contains(&raft.id().0);
     let has_leader = raft.role() == Role::Follower && raft.leader_id() != MemberId::NONE;
 
@@ -180,7 +182,8 @@ pub fn take(world: &mut World, bounds: &Bounds, step: Step) -> Result<(), Violat
 }
 
 fn happen(world: &mut World, bounds: &Bounds, id: MemberId, event: Event) -> Result<(), Violation> {
-    let (needed, may_resend) = (world.committed.last(), world.budget.resends > 0);
+    let needed = world.committed.last();
+    let may_resend = world.budget.resends > 0;
     let serial = spend(world, event);
 
     if matches!(event, Event::Tear(_) | Event::Crash) && !bounds.keeps_record {
@@ -252,7 +255,7 @@ fn spend(world: &mut World, event: Event) -> u8 {
 }
 
 fn propose(member: &mut Member, data: Bytes, may_resend: bool) {
-    let bound = member.raft.binding_term().filter(|_| may_resend);
+    let bound = if may_resend { member.raft.binding_term() } else { None };
     if member.raft.propose(vec![data.clone()]).is_ok() {
         member.sent.extend(bound.map(|term| (data, term)));
     }

@@ -26,7 +26,8 @@ pub fn ends_in_wait(seed: u64, faults: Faults) -> bool {
     world.run_for(3 * SECOND);
 
     let leader = world.leader().expect("a cluster without faults has a leader");
-    let (follower, dead) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let dead = (leader + 2) % 3;
     world.inject(Fault::Isolate(dead));
     world.run_for(SECOND / 2);
 

@@ -38,7 +38,8 @@ pub fn run(Options { seed, count, commit, only }: Options) -> Result<()> {
     let commit = shell::stdout(git(&["rev-parse", "--short=8", "--verify", &format!("{commit}^{{commit}}")]))?;
     let commit = commit.trim();
     let directory = std::path::absolute(shell::target().join("mutants"))?;
-    let (source, results) = (directory.join("source"), directory.join(commit));
+    let source = directory.join("source");
+    let results = directory.join(commit);
     fs::create_dir_all(&source)?;
     fs::create_dir_all(&results)?;
 

@@ -94,7 +94,7 @@ pub(crate) fn foresee(store: &mut Store, entries: &[Entry]) {
 }
 
 /// The members that Store will have when it has applied `entries`.
-pub(super) fn store_roster_after(store: &Store, entries: &[Entry]) -> Roster {
+pub(crate) fn store_roster_after(store: &Store, entries: &[Entry]) -> Roster {
     let (applied, _) = store.applied();
     let new = entries.iter().filter(|entry| entry.index > applied);
     roster_after(store.view().roster().clone(), new, store.settings())

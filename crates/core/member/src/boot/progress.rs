@@ -9,7 +9,7 @@
 use super::open_error::OpenError;
 use super::repair::stop;
 use crate::Fault;
-use crate::dirs::{LOG, PROGRESS, STOPPED, STORE, VOTE};
+use crate::dirs::{LOG, PROGRESS, STOPPED, STORE};
 use crate::files;
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Log, Recovered};
@@ -79,13 +79,10 @@ impl Progress {
     }
 }
 
-/// Removes the second record of the vote if the last run has not kept it current. The log may have lost a later vote, and
-/// would then agree with that record again.
-pub(super) fn remove_outdated_vote(disk: &dyn Disk) -> Result<(), Fault> {
-    match files::read_record::<5>(disk, PROGRESS)? {
-        Some([.., flags]) if flags & RECORDS_VOTE == 0 => files::remove(disk, VOTE),
-        _ => Ok(()),
-    }
+/// Whether the last run has not kept the second record of the vote current. The log may have lost a later vote, and would
+/// then agree with that record again.
+pub(super) fn is_vote_outdated(disk: &dyn Disk) -> Result<bool, Fault> {
+    Ok(files::read_record::<5>(disk, PROGRESS)?.is_some_and(|[.., flags]| flags & RECORDS_VOTE == 0))
 }
 
 /// Raises the commit index of `log` to the recorded entry, if it has that. The log syncs the index only with later entries.

@@ -63,8 +63,7 @@ impl Tail {
         }
 
         let stop = stop::of(disk, recovered)?;
-        let has_trace = recovered.torn_tail.is_some() || log.vote == VoteRecord::Ahead;
-        let is_torn = stop.map_or(has_trace, |stop| recovered.end().0 < stop.applied.0);
+        let is_torn = stop.map_or(log.shows_loss(), |stop| recovered.end().0 < stop.applied.0);
         Ok(Tail {
             is_torn,
             term: recovered.hard_state.term.max(recovered.end().1),
@@ -94,7 +93,7 @@ impl Tail {
             conclude(disk, Doubt::Abandoned(Index(0)))?;
         }
 
-        let (is_in_doubt, lacks_vote) = (is_in_doubt(disk)?, self.vote == VoteRecord::Unknown);
+        let is_in_doubt = is_in_doubt(disk)?;
         match self.vote {
             // A record of what is left of the log would make the next start trust it. Such a member appends nothing until
             // it knows its term again.
@@ -113,6 +112,7 @@ impl Tail {
             return Ok(None);
         }
 
+        let lacks_vote = self.vote == VoteRecord::Unknown;
         let (waited, term) = waited_and_term(disk);
         if term.is_none() && !lacks_vote {
             // Without it, the next start doubts its own term, which may be later and is just as safe.
@@ -160,11 +160,38 @@ pub(super) fn before_repair(disk: &dyn Disk) -> Result<bool, Fault> {
     if stop::read(disk)?.is_some() {
         return Ok(false);
     }
-    let log::End { last, is_flush } = log::scan_end(disk, LOG)?;
-    if last.is_none() || Log::read(disk, LOG).is_ok_and(|log| log.recovered.torn_tail.is_some()) {
+    let end = log::scan_end(disk, LOG)?;
+    if may_be_torn(disk, &end) {
         mark(disk)?;
     }
-    Ok(is_flush)
+    Ok(end.is_flush)
+}
+
+/// For a log with this `end`, which may be damaged elsewhere.
+fn may_be_torn(disk: &dyn Disk, end: &log::End) -> bool {
+    end.last.is_none() || Log::read(disk, LOG).is_ok_and(|log| log.shows_loss())
+}
+
+/// Refuses a log with which a start would not continue at once, unless a person has accepted the loss. etcd knows none of
+/// the markers, and would vote as if the log were whole.
+pub(crate) fn check_for_etcd(disk: &dyn Disk, log: &Recovered, is_only_voter: bool) -> Result<(), Fault> {
+    if is_only_voter {
+        return Ok(check(disk, log, OnlyVoter::Now)?);
+    }
+
+    let is_undecided = match is_in_doubt(disk)? {
+        true => !is_loss_accepted(disk)?,
+        false => Progress::missing_from(disk, log)?.is_some() || may_be_torn(disk, &log::scan_end(disk, LOG)?),
+    };
+    if !is_undecided {
+        return Ok(());
+    }
+
+    Err(Fault::Mismatch(format!(
+        "the write-ahead log of member {:x} may have lost its end, and etcd could then elect a leader without the last \
+         acknowledged writes: start the member with Quorate, wait until it is ready, stop it, and export then",
+        log.identity.member_id
+    )))
 }
 
 /// A file that has ended with its last record was cut, if this disk preallocates. Only the reopened `log` shows that.

@@ -73,6 +73,11 @@ pub(crate) struct Unopened {
 }
 
 impl Unopened {
+    /// Whether the log has a torn tail, or lacks the last vote.
+    pub fn shows_loss(&self) -> bool {
+        self.recovered.torn_tail.is_some() || self.vote == VoteRecord::Ahead
+    }
+
     /// Whether the log ends with the empty frame of an orderly stop. All other frames have a body.
     pub fn is_closed(&self) -> bool {
         self.tail.synced + disk::segment::FRAME_HEADER_BYTES == self.tail.offset

@@ -27,11 +27,13 @@ pub(crate) enum VoteRecord {
 }
 
 /// Compares the record with the hard state of the log, and moves that to the later of the two.
-pub(super) fn recover(disk: &dyn Disk, own: Identity, state: &mut HardState) -> Result<VoteRecord, Fault> {
+pub(crate) fn recover(disk: &dyn Disk, own: Identity, state: &mut HardState) -> Result<VoteRecord, Fault> {
     let Some([member_id, cluster_id, term, vote]) = files::read_record(disk, VOTE)? else {
         return Ok(VoteRecord::Unknown);
     };
-    let (identity, term, vote) = (Identity { member_id: MemberId(member_id), cluster_id }, Term(term), MemberId(vote));
+    let identity = Identity { member_id: MemberId(member_id), cluster_id };
+    let term = Term(term);
+    let vote = MemberId(vote);
 
     Ok(if identity != own {
         VoteRecord::Unknown

@@ -15,6 +15,7 @@ use super::wal::{self, Record};
 use super::{guard, snap, source};
 use crate::Fault;
 use crate::boot::archive::Archive;
+use crate::boot::progress::is_only_voter;
 use crate::boot::{self, RepairedCopy, dirs, force_new};
 use crate::files::{self, at, exists};
 use crate::history::saved;
@@ -45,7 +46,7 @@ pub struct Staged {
     pub tail: usize,
     /// Damage in the member's files that did not affect the result.
     pub damage: Option<String>,
-    /// A description of the loss, if its files may lack entries that the member has acknowledged. It stops no export.
+    /// A description of the loss, if its files may lack acknowledged entries that a start would not wait for either.
     pub loss: Option<String>,
 }
 
@@ -60,7 +61,11 @@ pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault
         damage = Some(cause);
         Ok::<_, Fault>((store, recovered))
     })?;
+
+    let roster = force_new::store_roster_after(&store, &recovered.entries);
+    boot::tail::check_for_etcd(disk, &recovered, is_only_voter(&roster, recovered.identity.member_id))?;
     let loss = boot::tail::possible_loss(disk, &recovered)?;
+
     let (store, Recovered { identity, hard_state, entries, .. }) = apply_committed(store, recovered)?;
     let view = store.view();
     if view.roster().get(identity.member_id).is_none() || exists(disk, dirs::FIRST_START)? {

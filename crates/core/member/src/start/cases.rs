@@ -1,6 +1,6 @@
 //! All cases of a start, in one table. The first that applies decides.
 
-use super::decision::{Action, Decision, Mismatch, Refusal};
+use super::decision::{Action, Decision, Mismatch, Refusal, RejoinCall};
 use super::flags::{Flags, InitialRestore};
 use super::local::{Files, LocalState, Stage, Unreadable};
 use super::plan::Plan;
@@ -245,7 +245,8 @@ fn no_id(it: &Situation<'_>) -> Option<Decision> {
         }
         (_, Some(cluster_id), _) if !place.peers.is_empty() => {
             let urls = place.peers.iter().map(|peer| peer.url.clone()).collect();
-            return Some(Action::AskLeader { request, cluster_id, urls }.into());
+            let is_empty = !matches!(it.local.files, Files::Damaged(_));
+            return Some(Action::AskLeader(RejoinCall { request, cluster_id, urls, is_empty }).into());
         }
         (_, cluster_id, _) => Obstacle::NoPeer(it.survey.failures_for(cluster_id)),
     };

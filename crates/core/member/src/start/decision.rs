@@ -50,16 +50,22 @@ pub(super) enum Action {
     /// Call [`abandon_bootstrap`](crate::rejoin::abandon_bootstrap), and begin again with the longer list in the flags.
     AbandonBootstrap,
     /// Send the request to the peers, of which only the leader grants it.
-    AskLeader {
-        /// The request.
-        request: Request,
-        /// The cluster.
-        cluster_id: u64,
-        /// The URLs of the peers that have answered.
-        urls: Vec<String>,
-    },
+    AskLeader(RejoinCall),
     /// Restore the backup of `--initial-restore-from`.
     Restore,
+}
+
+/// A request for a new id, and its receivers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RejoinCall {
+    /// The request.
+    pub request: Request,
+    /// The cluster.
+    pub cluster_id: u64,
+    /// The URLs of the peers that have answered.
+    pub urls: Vec<String>,
+    /// Whether a peer in doubt may stop waiting for this member. Damaged files may have the write that it lacks.
+    pub is_empty: bool,
 }
 
 /// Why a member must not start.

@@ -3,7 +3,7 @@
 //! A [`Runtime`] provides the files, the peers and the clock. It never chooses what comes next.
 
 use super::cases::{Guard, decide};
-use super::decision::{Action, Decision, Outcome};
+use super::decision::{Action, Decision, Outcome, RejoinCall};
 use super::flags::Flags;
 use super::local::{Damage, LocalState};
 use super::place::next_round;
@@ -11,7 +11,6 @@ use super::questions::{Questions, questions};
 use super::survey::{Reply, Survey};
 use crate::ids::{Index, MemberId};
 use crate::log::Identity;
-use crate::rejoin::Request;
 use std::time::Duration;
 
 /// One start may finish an interrupted repair and then make another. More damage than that ends the start.
@@ -51,8 +50,8 @@ pub trait Runtime {
     /// Adds the answers of one round to `survey`.
     async fn ask(&mut self, flags: &Flags, questions: &Questions, survey: &mut Survey);
 
-    /// Sends `request` to the peers at `urls`, of which only the leader grants it.
-    async fn ask_leader(&mut self, request: &Request, cluster_id: u64, urls: &[String]) -> Result<Reply, Self::Error>;
+    /// Sends the request to all its receivers, of which only the leader grants it.
+    async fn ask_leader(&mut self, call: &RejoinCall) -> Result<Reply, Self::Error>;
 
     /// Calls [`Damage::repair`], and returns whether the files are repaired.
     async fn repair(&mut self, flags: &Flags, damage: &mut Damage) -> Result<bool, Self::Error>;
@@ -168,8 +167,8 @@ impl Driver {
                 self.local.note_run(id);
                 return Ok(survey);
             }
-            Action::AskLeader { request, cluster_id, urls } => {
-                let reply = runtime.ask_leader(&request, cluster_id, &urls).await?;
+            Action::AskLeader(call) => {
+                let reply = runtime.ask_leader(&call).await?;
                 let survey = Survey { reply: Some(reply), ..survey };
                 return Ok(match survey.reply {
                     // The lists so far lack the new id.

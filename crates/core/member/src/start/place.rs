@@ -28,7 +28,7 @@ impl<'a> Place<'a> {
         let is_founder = !flags.joins && matches!(first.data, Data::FirstStart(_));
         let may_begin_anew = is_founder && !survey.peers.is_empty() && survey.is_blank();
 
-        let claim = survey.earlier.clone().filter(|_| !may_begin_anew).unwrap_or(first);
+        let claim = if may_begin_anew { first } else { survey.earlier.clone().unwrap_or(first) };
         Some(Place::find(flags, claim, survey))
     }
 

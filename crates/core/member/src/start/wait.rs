@@ -30,7 +30,7 @@ pub enum Wait {
     Voters {
         /// The names of those that it needs.
         names: Vec<String>,
-        /// Its data directory, as an argument for a shell.
+        /// The absolute path of its data directory.
         data_dir: String,
         /// The rest of `--torn-tail-timeout`, if that is set.
         seconds_left: Option<u64>,
@@ -79,11 +79,12 @@ impl Wait {
             ),
             Wait::Restore(reason) => reason.clone(),
             Wait::Answers(names) => format!(
-                "start {} with the data that they have. After a deliberate change of the token, start once with \
-                 --begin-anew and without --strict-first-start. docs/reference/errors.md has the other cases",
+                "start {} with the existing data. After a deliberate change of the token, start once with --begin-anew \
+                 and without --strict-first-start. docs/reference/errors.md has the other cases",
                 names.join(", ")
             ),
             Wait::Voters { names, data_dir, seconds_left } => {
+                let data_dir = syntax::shell_word(data_dir);
                 let limit = seconds_left.map_or_else(String::new, |seconds| {
                     format!(
                         ". Otherwise this member continues without them in {seconds} s (--torn-tail-timeout, counted \
@@ -91,9 +92,9 @@ impl Wait {
                     )
                 });
                 format!(
-                    "start {} with the data that they have. If that is impossible, accept that the last \
-                     acknowledged writes may be lost: run `etcdutl accept-loss --data-dir {data_dir}` on this member's \
-                     host or in its pod{limit}",
+                    "start {} with the existing data. If that is impossible, accept that the last acknowledged writes \
+                     may be lost: run `etcdutl accept-loss --data-dir {data_dir}` on this member's host or in its \
+                     pod{limit}",
                     names.join(", ")
                 )
             }

@@ -45,7 +45,9 @@ pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
         let (advice, command) = cluster.kind().start(&advice, ", on their machines");
         let summary = "there is no quorum, so writes and linearizable reads fail".to_owned();
         vec![finding("no-quorum", Critical, summary, evidence, (&advice, &command))]
-    } else if let Some((member, _)) = cluster.observed().find(|(_, it)| !it.waiting.is_empty()) {
+    } else if let Some((member, _)) =
+        cluster.observed().find(|(_, it)| !it.waiting.is_empty() || !it.awaited_voters.is_empty())
+    {
         let summary = format!("there is no leader, because {} waits for other members", member.name);
         let (advice, command) = cluster.kind().start("Start them", ", on their machines");
         vec![finding("no-leader", Critical, summary, evidence, (&advice, &command))]
@@ -56,25 +58,21 @@ pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
     }
 }
 
-/// A first start has a finding of its own.
+/// The members in doubt that need voters which are down.
 pub(super) fn waits(cluster: &Cluster<'_>) -> Vec<Finding> {
-    let waiting = cluster.observed().filter(|(_, it)| !it.waiting.is_empty() && it.awaited.is_empty());
     let of = |(member, it): (&MemberSurvey, &Observation)| {
-        let summary = format!("{} does not vote yet", member.name);
-        let first = "Wipe no member, because one that is down may have the last writes. Start them";
-
-        // The text has the cause in its first sentence. Its command must not be wrapped with the rest.
-        let cause = it.waiting.split_once(". ").map_or(it.waiting.as_str(), |(cause, _)| cause);
-        let (advice, command) = match it.waiting.split_once('`').and_then(|(_, rest)| rest.rsplit_once('`')) {
-            Some((command, _)) => {
-                let last = "Only if that is impossible, accept that those writes may be lost";
-                (format!("{first}. {last}, on the host or in the pod of {}", member.name), command.to_owned())
-            }
-            None => cluster.kind().start(first, ", on their machines"),
-        };
-        finding("waiting", Warning, summary, format!("it is {cause}"), (&advice, &command))
+        let voters = list(&it.awaited_voters);
+        let summary = format!("{} does not vote until it hears from {voters}", member.name);
+        let evidence = format!("its write-ahead log may have lost its end, so only {voters} may have the last writes");
+        let advice = format!(
+            "Wipe no member. Start {voters} with the existing data. Only if that is impossible, accept that the last \
+             writes may be lost, on the host or in the pod of {}",
+            member.name
+        );
+        let command = format!("etcdutl accept-loss --data-dir {}", shell_word(&it.data_dir));
+        finding("waiting", Warning, summary, evidence, (&advice, &command))
     };
-    waiting.map(of).collect()
+    cluster.observed().filter(|(_, it)| !it.awaited_voters.is_empty()).map(of).collect()
 }
 
 /// The loss of a voter is serious if the cluster cannot lose another.

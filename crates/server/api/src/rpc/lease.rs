@@ -60,7 +60,8 @@ pub(super) async fn keep_alive(
     let mut batches = FuturesOrdered::new();
     // The final status of the stream, set when no more requests can be read.
     let mut end = None;
-    let (mut closing, mut has_renewed) = (pin!(handle.until_closing()), false);
+    let mut closing = pin!(handle.until_closing());
+    let mut has_renewed = false;
     loop {
         // On a follower, each forwarded renewal occupies a connection to the leader.
         let (batches_max, renewals_max) = if handle.leads() { (BATCHES_MAX, BATCH_RENEWALS_MAX) } else { (1, 1) };

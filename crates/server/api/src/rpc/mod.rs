@@ -316,7 +316,8 @@ impl Service for Router {
     ) -> Result<(), Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         let method = &METHODS[method.index];
-        let (path, is_lasting) = (method.path, method.is_lasting());
+        let path = method.path;
+        let is_lasting = method.is_lasting();
         if is_lasting {
             outbound.set_lasting();
         }

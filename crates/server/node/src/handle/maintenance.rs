@@ -57,7 +57,10 @@ impl Handle {
     pub fn size_that_ends_alarms(&self, quota: u64) -> u64 {
         let me = self.0.settings.member_id;
         let is_raised = self.view().alarms().iter().any(|it| it.kind == AlarmKind::NO_SPACE && it.member == me);
-        self.disarm_threshold().filter(|_| is_raised).unwrap_or(quota - quota / FREE_SHARE)
+        match self.disarm_threshold() {
+            Some(threshold) if is_raised => threshold,
+            _ => quota - quota / FREE_SHARE,
+        }
     }
 
     /// Replaces [`Handle::disarm_threshold`].

@@ -5,6 +5,7 @@ use crate::repairs::Kind;
 use crate::settings::Settings;
 use member::core::{Stall, Status, TransferReason};
 use member::ids::MemberId;
+use member::start::Wait;
 use prometheus::{IntCounter, IntGaugeVec};
 use store::View;
 use store::keys::KeyRange;
@@ -12,7 +13,7 @@ use syntax::version;
 use telemetry::metrics::{raise, saturating_i64};
 
 /// Sets them for a scrape.
-pub(crate) fn refresh(status: &Status, view: &View, settings: &Settings, other_histories: usize) {
+pub(crate) fn refresh(status: &Status, view: &View, settings: &Settings, other_histories: usize, wait: Option<Wait>) {
     let table = &*TABLE;
     let me = settings.member_id.hex();
 
@@ -63,6 +64,11 @@ pub(crate) fn refresh(status: &Status, view: &View, settings: &Settings, other_h
     table.alarms.reset();
     for alarm in view.alarms().iter() {
         table.alarms.with_label_values(&[alarm.member.hex(), alarm.kind.to_string()]).set(1);
+    }
+
+    table.awaited_voters.reset();
+    if let Some(Wait::Voters { names, data_dir, .. }) = wait {
+        names.iter().for_each(|name| table.awaited_voters.with_label_values(&[name, &data_dir]).set(1));
     }
 }
 

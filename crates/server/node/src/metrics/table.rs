@@ -21,6 +21,7 @@ pub(super) struct Table {
     pub(super) other_histories: IntGauge,
     pub(super) repairs: IntGaugeVec,
     pub(super) last_repair: IntGaugeVec,
+    pub(super) awaited_voters: IntGaugeVec,
     pub(super) kept_bytes: IntGaugeVec,
     pub(super) promoted: IntCounter,
     pub(super) not_promoted: IntCounterVec,
@@ -102,6 +103,11 @@ impl Table {
                 "quorate_last_repair_timestamp_seconds",
                 "The time of the last repair of this kind that has found damage, or 0. 'files' is the folder with the damaged files.",
                 &["kind", "files"],
+            ),
+            awaited_voters: registry.gauges(
+                "quorate_awaited_voters",
+                "1 for each voter that this member waits for, because the log in its 'data_dir' may have lost its end.",
+                &["voter", "data_dir"],
             ),
             cluster_version: registry.gauges(
                 "etcd_cluster_version",

@@ -37,7 +37,8 @@ fn list() -> RangeRequest {
 
 async fn fill(member: &Member, values: usize) {
     for number in 0..values {
-        let (key, value) = (format!("k{number}").into(), vec![7; VALUE_BYTES].into());
+        let key = format!("k{number}").into();
+        let value = vec![7; VALUE_BYTES].into();
         member.client().put(PutRequest { key, value, ..PutRequest::default() }).await.expect("a put");
     }
 }

@@ -10,7 +10,7 @@ use member::boot::repair;
 use member::ids::{Index, MemberId};
 use member::log::Identity;
 use member::rejoin::{self, Leader, Request};
-use member::start::{Damage, Flags, LocalState, Questions, Reply, Runtime, Stage, Survey};
+use member::start::{Damage, Flags, LocalState, Questions, RejoinCall, Reply, Runtime, Stage, Survey};
 use std::time::Duration;
 use store::AlarmKind;
 
@@ -94,10 +94,10 @@ impl Runtime for Steps<'_> {
         self.world.note_warnings(self.at, &self.answered);
     }
 
-    async fn ask_leader(&mut self, request: &Request, cluster_id: u64, urls: &[String]) -> Result<Reply, Ended> {
-        self.world.check_request(self.at, &self.answered, cluster_id);
-        let peers = self.world.answering(self.at, urls);
-        Ok(self.world.reply_of_leader(&peers, cluster_id, request))
+    async fn ask_leader(&mut self, call: &RejoinCall) -> Result<Reply, Ended> {
+        self.world.check_request(self.at, &self.answered, call.cluster_id);
+        let peers = self.world.answering(self.at, &call.urls);
+        Ok(self.world.reply_of_leader(&peers, call.cluster_id, &call.request))
     }
 
     async fn repair(&mut self, flags: &Flags, damage: &mut Damage) -> Result<bool, Ended> {

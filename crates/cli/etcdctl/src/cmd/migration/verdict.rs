@@ -62,7 +62,8 @@ fn releases(survey: &Survey) -> (Vec<String>, Vec<String>) {
     // The rule by which a member refuses to start.
     let is_first_with_auth = survey.has_auth && survey.reachable().all(|(_, answers)| !answers.is_quorate);
 
-    let (mut problems, mut notes) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut notes = Vec::new();
     for (member, answers) in survey.reachable().filter(|(_, answers)| !answers.is_quorate) {
         let text = &answers.status.version;
         let line = |advice| format!("{} runs etcd {text}; {advice}", name(member));
@@ -194,7 +195,8 @@ fn next_step(survey: &Survey, is_safe: bool) -> String {
              downgrade cancel`."
         ),
         _ if !etcd.is_empty() => {
-            format!("switch one member to Quorate, or back to etcd. These members still run etcd: {etcd}.")
+            let release = if survey.has_auth { " a current release of" } else { "" };
+            format!("switch one member to Quorate, or back to{release} etcd. These members still run etcd: {etcd}.")
         }
         (Some(held @ Version { major, minor, .. }), _) if Some(held) < own => format!(
             "all members run Quorate. Run `etcdctl migration finish` when you no longer need to return to etcd \

@@ -21,7 +21,7 @@ use super::replay::{self, Doubt};
 use super::stop::{self, Stop, is_sole_member};
 use super::suffix::Suffix;
 use crate::Fault;
-use crate::boot::progress::Progress;
+use crate::boot::progress::{Progress, is_vote_outdated};
 use crate::boot::received::{check_image, read_sidecar, sidecar_path, snapshot_path};
 use crate::boot::{dirs, force_new, rollback};
 use crate::core::entry::store_entry;
@@ -29,7 +29,7 @@ use crate::fault::ROLLBACK_CAUSE;
 use crate::files;
 use crate::history::{self, Lineage};
 use crate::ids::{Index, MemberId, Term};
-use crate::log::{Identity, Log, Recovered};
+use crate::log::{Identity, Log, Recovered, VoteRecord, recover_vote};
 use disk::Disk;
 use raft::{Entry, HardState};
 use store::{AcceptedMembers, Prefix, Roster, Settings, Survey};
@@ -96,6 +96,13 @@ impl Evidence {
         let stop = stop::read(disk)?;
         if stop.is_some_and(|stop| *log.identity.get_or_insert(stop.identity) != stop.identity) {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
+        }
+
+        if let Some(identity) = log.identity
+            && !log.has_vote
+            && !is_vote_outdated(disk)?
+        {
+            log.has_vote = recover_vote(disk, identity, &mut log.hard_state)? != VoteRecord::Unknown;
         }
 
         let contents = Contents::of(disk, &log, &store);
@@ -281,7 +288,8 @@ impl Evidence {
             assert!(proof.is_none(), "a repair that may lose writes never makes the replaced files redundant");
         }
 
-        let (dropped, has_damage) = (std::mem::take(&mut self.dropped), self.has_damage);
+        let dropped = std::mem::take(&mut self.dropped);
+        let has_damage = self.has_damage;
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
             // The new log must never be opened as a member of the old cluster, not even after a crash.

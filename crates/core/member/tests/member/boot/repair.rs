@@ -69,7 +69,7 @@ fn a_damaged_log_is_repaired_unless_the_vote_or_an_entry_may_be_lost() {
     for (path, damage, disk, case) in cases(&files, dirs::LOG) {
         let is_lost = path == newest
             && match damage {
-                Damage::Flip(at) => last_bodies.contains(&at),
+                Damage::Flip(at) => at == last_bodies[1],
                 Damage::Zero(at) if at + 4096 < last_bodies[1] - 1000 => false,
                 // Only a leader can distinguish this from a torn tail.
                 Damage::Cut(at) | Damage::Zero(at) if at > last_bodies[1] - 1500 => continue,
@@ -80,6 +80,24 @@ fn a_damaged_log_is_repaired_unless_the_vote_or_an_entry_may_be_lost() {
             Err(Outcome::BeyondRepair { identity: Some(IDENTITY), peers, .. }) if is_lost => assert_eq!(peers.len(), 2),
             other => panic!("{case}: {other:?}"),
         }
+    }
+}
+
+#[test]
+fn a_damaged_vote_is_taken_from_its_second_record_only_if_that_is_current() {
+    let files = PLAIN.files();
+    let newest = paths(&files, dirs::LOG).pop().unwrap();
+    let files = Damage::Flip(frames(&files, newest).last().unwrap().offset as usize).apply(&files, newest);
+
+    let disk = disk_with(&files, 1);
+    assert_eq!(PLAIN.start(&disk, &options()).unwrap().unwrap(), Some(Kind::Wal));
+    let status = open(&disk).core.raft_status();
+    assert_eq!((status.term, status.vote), (HARD_STATE.term, HARD_STATE.vote));
+
+    for (path, bytes) in [(dirs::VOTE, b"damaged".to_vec()), (dirs::PROGRESS, tails::progress_of_an_older_build())] {
+        let mut files = files.clone();
+        files.insert(path.to_owned(), bytes);
+        assert_beyond_repair(&files, "the last vote may be lost");
     }
 }
 
@@ -451,7 +469,8 @@ fn foreign_files_and_newer_formats_are_not_damage() {
 fn a_member_is_set_aside_completely_or_not_at_all() {
     let is_record = |path: &str| path.ends_with("/lineage") || path == dirs::VOTE;
     let without_record = |files: Files| Files::from_iter(files.into_iter().filter(|it| !is_record(&it.0)));
-    let (all, files) = (PLAIN.files(), without_record(PLAIN.files()));
+    let all = PLAIN.files();
+    let files = without_record(PLAIN.files());
     let check = |disk: &SimDisk, case: &str| {
         if boot::identity(disk).unwrap().is_some() {
             return assert!(without_record(read(disk, "member")) == files, "{case}");

@@ -182,9 +182,8 @@ async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_file
         assert!(String::from_utf8_lossy(&warnings).contains("member/progress records index"), "{command:?}");
     }
     let export = command::run(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&exported), b"");
-    let warnings = String::from_utf8_lossy(&export.stderr);
-    assert!(export.status.success() && warnings.contains("may lack acknowledged writes"), "{warnings}");
-    assert!(!exported.join("member/progress").exists());
+    let refusal = String::from_utf8_lossy(&export.stderr);
+    assert!(!export.status.success() && refusal.contains("--force-new-cluster"), "{refusal}");
     let stopped =
         expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster", section])
             .await;

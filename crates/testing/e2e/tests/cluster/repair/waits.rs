@@ -7,12 +7,15 @@ use testkit::{Cluster, Member, command, damage, http1, ours, until};
 
 const REPORT: &str = "acknowledged writes may be lost";
 
-/// All have crashed, and member 1 has a torn log. It waits for member 2, which is down.
 async fn waiting(title: &str, flags: &[&str]) -> (Cluster, String) {
     let mut cluster = Cluster::start(title, 3, &[&SHORT[..], flags].concat()).await;
     fill(&cluster).await;
     cluster.kill_all_when_durable().await;
+    restart_two(cluster).await
+}
 
+/// After a crash of all, member 1 has a torn log. It waits for member 2, which is down.
+async fn restart_two(mut cluster: Cluster) -> (Cluster, String) {
     let member = &mut cluster.members[1];
     let moved = member.data.with_file_name("it's $HOME");
     std::fs::rename(&member.data, &moved).unwrap();
@@ -33,6 +36,17 @@ fn run_in_shell(line: &str) -> Output {
     command::run(Command::new("/bin/sh").args(["-c", line]).env("PATH", programs), b"")
 }
 
+fn etcdctl(member: &Member, arguments: &[&str]) -> Output {
+    let mut etcdctl = command::new(ours("etcdctl"));
+    command::run(etcdctl.args(["--endpoints", &member.client_url(), "--command-timeout=40s"]).args(arguments), b"")
+}
+
+fn expect_advice(member: &Member, accept: &str) {
+    let report = String::from_utf8(etcdctl(member, &["doctor"]).stdout).unwrap();
+    assert!(report.contains("does not vote until it hears from m3"), "{report}");
+    assert!(report.lines().any(|line| line.trim_end().ends_with(accept)), "{report}");
+}
+
 async fn probe(member: &Member, path: &str) -> (u16, String) {
     let response = until("the port opens", async || http1::try_get(member.client_port, path).await.ok()).await;
     (response.status.as_u16(), response.text().to_owned())
@@ -48,9 +62,7 @@ async fn the_wait_names_the_voter_and_a_command_that_ends_it_once() {
     let (status, text) = probe(member, "/readyz").await;
     assert!(status == 503 && text.contains(&reason), "{text}");
     assert_eq!(probe(member, "/livez").await.0, 200);
-    let arguments = ["--endpoints", &member.client_url(), "--command-timeout=40s", "doctor"];
-    let report = String::from_utf8(command::run(command::new(ours("etcdctl")).args(arguments), b"").stdout).unwrap();
-    assert!(report.lines().any(|line| line.trim_end().ends_with(accept)), "{report}");
+    expect_advice(member, accept);
 
     assert!(run_in_shell(accept).status.success());
     put(member, "later").await;
@@ -62,6 +74,22 @@ async fn the_wait_names_the_voter_and_a_command_that_ends_it_once() {
         let output = run_in_shell(line);
         assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
     }
+}
+
+#[tokio::test]
+async fn doctor_names_the_wait_without_a_login() {
+    let mut cluster = Cluster::start("wait-auth", 3, &SHORT).await;
+    for arguments in [&["user", "add", "root:secret"][..], &["auth", "enable"]] {
+        assert!(etcdctl(&cluster.members[0], arguments).status.success());
+    }
+    for member in &cluster.members {
+        assert!(etcdctl(member, &["--user=root:secret", "get", "any"]).status.success());
+    }
+    cluster.crash_all();
+
+    let (cluster, reason) = restart_two(cluster).await;
+    assert!(!etcdctl(&cluster.members[1], &["get", "any", "--consistency=s"]).status.success());
+    expect_advice(&cluster.members[1], reason.split('`').nth(1).expect("a command"));
 }
 
 #[tokio::test]
@@ -86,4 +114,20 @@ async fn nobody_waits_for_a_voter_that_returns_without_data() {
     expect_values(&mut cluster.members[2]).await;
     cluster.members[1].logged("no longer waiting for a voter that has lost its data").await;
     cluster.members[1].logged(REPORT).await;
+}
+
+#[tokio::test]
+async fn a_voter_with_damaged_files_is_awaited_although_it_asks_for_a_new_id() {
+    let (mut cluster, reason) = waiting("wait-damaged", &["--auto-rejoin"]).await;
+    std::fs::remove_dir_all(cluster.members[2].data.join("member/log")).unwrap();
+    cluster.members[2].start();
+
+    // All peers have answered its request by then.
+    cluster.members[2].logged("waiting to rejoin the cluster").await;
+    let (status, text) = probe(&cluster.members[1], "/readyz").await;
+    assert!(status == 503 && text.contains(&reason), "{text}");
+
+    assert!(run_in_shell(reason.split('`').nth(1).expect("a command")).status.success());
+    put(&cluster.members[2], "later").await;
+    expect_values(&mut cluster.members[2]).await;
 }

@@ -48,7 +48,8 @@ async fn hashes(member: &Member) -> u32 {
 #[tokio::test]
 async fn a_txn_that_only_etcd_applies_stops_the_member_of_quorate() {
     let cluster = started("differs-txn", vec![our_program(), etcd_3_5("etcd"), etcd_3_5("etcd")]).await;
-    let (client, id) = (cluster.client_of(&[0]), cluster.id(0).await);
+    let client = cluster.client_of(&[0]);
+    let id = cluster.id(0).await;
 
     let future = RangeRequest { key: "k".into(), revision: 1000, ..RangeRequest::default() };
     let refused = client.txn(txn([Request::RequestRange(future), Request::RequestPut(put("k", 0))])).await;
@@ -69,7 +70,8 @@ async fn a_txn_that_only_etcd_applies_stops_the_member_of_quorate() {
 #[tokio::test]
 async fn a_leader_of_etcd_that_differs_without_a_sign_is_found() {
     let mut cluster = started("differs-lease", vec![our_program(), our_program(), etcd_3_5("etcd")]).await;
-    let (client, id) = (cluster.client_of(&[0]), cluster.id(2).await);
+    let client = cluster.client_of(&[0]);
+    let id = cluster.id(2).await;
     client.lease_grant(LeaseGrantRequest { id: -7, ttl: 3600 }).await.expect("a lease");
     cluster.members[2].client().kv().get("k").await.expect("etcd has applied the grant");
 

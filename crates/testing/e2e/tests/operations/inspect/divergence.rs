@@ -68,7 +68,8 @@ async fn start_with_the_first_last(cluster: &mut Cluster) {
 ///
 /// Two members that differ raise it for member 0 if the third starts late. That one is disarmed.
 async fn await_alarm(cluster: &Cluster, corrupt: usize) -> usize {
-    let (client, id) = (cluster.members[0].client(), cluster.id(corrupt).await);
+    let client = cluster.members[0].client();
+    let id = cluster.id(corrupt).await;
     let named = AlarmMember { member_id: id, alarm: AlarmType::Corrupt.into() };
     until("the alarm is raised", async || client.alarm_list().await.ok()?.alarms.contains(&named).then_some(())).await;
 

@@ -3,6 +3,7 @@
 use super::*;
 use member::boot::progress::Progress;
 use member::boot::tail;
+use member::migration::export;
 use member::salvage::{Loss, Source, salvage};
 use raft::Doubt;
 
@@ -16,6 +17,13 @@ fn with_record(files: &Files, record: Progress) -> SimDisk {
     let disk = disk_with(files, 1);
     record.write(&disk).unwrap();
     disk
+}
+
+/// A record without the flag that vouches for `member/vote`.
+pub fn progress_of_an_older_build() -> Vec<u8> {
+    let mut progress = [IDENTITY.member_id.0, IDENTITY.cluster_id, 1, 1, 0].map(u64::to_le_bytes).concat();
+    progress.extend(crc32c::crc32c(&progress).to_le_bytes());
+    progress
 }
 
 fn losses(disk: &SimDisk) -> Vec<Loss> {
@@ -80,10 +88,8 @@ fn a_vote_that_only_its_second_record_has_is_kept_and_proves_a_loss() {
 
 #[test]
 fn a_vote_is_unknown_after_a_build_without_its_second_record_has_run() {
-    let mut progress = [IDENTITY.member_id.0, IDENTITY.cluster_id, 1, 1, 0].map(u64::to_le_bytes).concat();
-    progress.extend(crc32c::crc32c(&progress).to_le_bytes());
     let mut files = cut(PLAIN);
-    files.insert(dirs::PROGRESS.to_owned(), progress);
+    files.insert(dirs::PROGRESS.to_owned(), progress_of_an_older_build());
 
     let disk = disk_with(&files, 1);
     assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
@@ -102,7 +108,8 @@ fn the_term_in_doubt_outlasts_restarts_but_not_a_further_tear() {
     assert_eq!(marker(&disk), format!("0 {first}\n"));
 
     let hard_state = Some(HardState { term: first.next(), vote: MemberId::NONE, commit: Index(0) });
-    let (mark, entries) = (AppendMark::default(), Vec::new());
+    let mark = AppendMark::default();
+    let entries = Vec::new();
     log.append(&[Append { mark, entries, hard_state, snapshot: None, must_sync: true, dropped: vec![] }]).unwrap();
     tail::record_wait(&disk, 9).unwrap();
     assert_eq!(open(&disk).core.status().term, first.next());
@@ -124,6 +131,26 @@ fn an_accepted_loss_ends_no_later_doubt() {
     assert!(tail::accept_loss(&disk).unwrap());
     assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
     assert!(tail::is_loss_accepted(&disk).unwrap(), "a restart keeps the decision");
+}
+
+#[test]
+fn a_member_that_would_wait_is_exported_only_after_a_decision() {
+    let export = |disk: &SimDisk| export::stage(disk, &|_| {}).map(|staged| staged.loss).map_err(|it| it.to_string());
+    let beyond = Progress { applied: (Index(LAST + 1), TERM), is_only_voter: false, ..RECORD };
+    assert_eq!(export(&disk_with(&PLAIN.files(), 1)), Ok(None));
+
+    let torn_and_damaged = flip_value(&cut(PLAIN), dirs::LOG, 20);
+    for disk in [disk_with(&cut(PLAIN), 1), disk_with(&torn_and_damaged, 1), with_record(&PLAIN.files(), beyond)] {
+        assert!(export(&disk).unwrap_err().contains("may have lost its end"), "before a start");
+        PLAIN.start(&disk, &options()).unwrap().unwrap();
+        assert!(export(&disk).unwrap_err().contains("may have lost its end"), "during the wait");
+
+        assert!(tail::accept_loss(&disk).unwrap());
+        assert!(export(&disk).unwrap().is_some());
+    }
+
+    assert!(export(&disk_with(&cut(SOLE), 1)).unwrap().is_some(), "a single member never waits");
+    assert!(export(&with_record(&cut(SOLE), RECORD)).unwrap_err().contains("--force-new-cluster"));
 }
 
 #[test]
