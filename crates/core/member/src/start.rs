@@ -34,6 +34,8 @@ mod questions;
 mod running;
 mod situation;
 mod survey;
+#[cfg(test)]
+mod tests;
 mod wait;
 
 pub use cases::Guard;

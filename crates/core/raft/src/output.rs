@@ -39,17 +39,6 @@ impl Output {
             && self.fetches.is_empty()
             && self.soft.is_none()
     }
-
-    /// Clears the output and keeps its allocations.
-    pub fn clear(&mut self) {
-        self.messages.clear();
-        self.appends.clear();
-        self.committed.clear();
-        self.restore = None;
-        self.reads.clear();
-        self.fetches.clear();
-        self.soft = None;
-    }
 }
 
 /// Identifies an append. The Log returns it when this append and all before it are durable.

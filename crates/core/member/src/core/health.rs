@@ -361,3 +361,58 @@ impl Health {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::config::Timing;
+
+    const ELECTION: Ticks = 10;
+    const VOTERS: [MemberId; 3] = [MemberId(1), MemberId(2), MemberId(3)];
+
+    /// Member 1, after a heartbeat of member 2 at tick 100.
+    fn follower(assessment: Assessment) -> (Health, Raft) {
+        let tick = std::time::Duration::from_millis(100);
+        let timing = Timing { tick, election_ticks: ELECTION as u32, request_timeout: 70 * tick };
+        let config = Config::new(VOTERS[0], 1, 1, timing, 10);
+
+        let heartbeat = Some(Heartbeat { from: VOTERS[1], assessment, sent_at: 0, received_at: 100 });
+        (Health { heartbeat, ..Health::new(&config) }, Raft::new(config.raft, Default::default()))
+    }
+
+    #[test]
+    fn an_assessment_counts_for_one_election_timeout() {
+        let assessment = Assessment { is_left_behind: true, wants_pings: true, quorum_delay: 3, ..Default::default() };
+
+        for (silence, receives_until, left_behind, pings) in
+            [(ELECTION - 1, 0, 1, 1), (ELECTION, 0, 0, 0), (0, 100, 1, 1), (0, 101, 0, 1)]
+        {
+            let (mut health, raft) = follower(assessment);
+            health.now = 101 + silence;
+            health.receives_until = receives_until;
+
+            assert_eq!(health.follow(&raft, &VOTERS), 3 + silence);
+            assert_eq!((health.left_behind, health.pings.len()), (left_behind, pings), "{silence}");
+        }
+    }
+
+    #[test]
+    fn a_member_yields_for_three_election_timeouts_after_a_hand_over_for_a_fault() {
+        for (reason, since, delay) in [
+            (TransferReason::SlowLog, 3 * ELECTION - 1, ELECTION),
+            (TransferReason::SlowLog, 3 * ELECTION, 0),
+            (TransferReason::Priority, 0, 0),
+        ] {
+            let (mut health, raft) = follower(Assessment::default());
+            health.transfer = Some(Transfer { number: 1, to: VOTERS[1], reason, delay: 0 });
+            health.transferred_at = 50;
+            health.now = 50 + since;
+            assert_eq!(health.campaign_delay(&raft), delay, "{reason:?} {since}");
+
+            health.yields.1 = health.now;
+            assert_eq!(health.campaign_delay(&raft), delay);
+            health.yields.1 += 1;
+            assert_eq!(health.campaign_delay(&raft), Ticks::MAX);
+        }
+    }
+}

@@ -188,3 +188,24 @@ impl TransferReason {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_leader_is_not_live() {
+        let is_live =
+            |leader, leader_is_silent| Status { leader, leader_is_silent, ..Status::default() }.has_live_leader();
+        assert!(is_live(MemberId(1), false) && !is_live(MemberId(1), true) && !is_live(MemberId::NONE, false));
+    }
+
+    #[test]
+    fn the_labels_of_metrics_stay_as_documented() {
+        assert_eq!([Stall::Log, Stall::Store, Stall::Replication].map(Stall::label), ["log", "store", "replication"]);
+        assert_eq!(
+            TransferReason::ALL.map(TransferReason::label).join(" "),
+            "slow-log slow-store no-commits slow-network no-renewals priority requested shutdown"
+        );
+    }
+}

@@ -285,4 +285,32 @@ mod tests {
         }
         assert_eq!(HistorySummary::parse("1 0 0 0 -x 0.0.1,1.0"), None);
     }
+
+    #[test]
+    fn an_unlisted_peer_is_suspect_in_a_native_history_or_while_a_minority_is_awaited() {
+        let mut mixed = new_history();
+        mixed.end_native();
+
+        for (lineage, ran, expected) in [
+            (new_history(), &[1, 2, 3][..], true),
+            (new_history(), &[2, 3], false),
+            (mixed.clone(), &[1, 2], true),
+            (mixed, &[1], false),
+        ] {
+            assert_eq!(leaderless(1, lineage, &roster(ran)).suspects_unlisted(4), expected, "{ran:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_confirmed_member_that_has_run_confirms_its_own_history() {
+        let other = leaderless(2, new_history(), &roster(&[2]));
+        let confirms = |lineage, ran, is_confirmed| {
+            HistorySummary { is_confirmed, ..leaderless(1, lineage, &roster(ran)) }.confirms(&other)
+        };
+
+        assert!(confirms(new_history(), &[1, 2], true));
+        assert!(!confirms(new_history(), &[1, 2], false));
+        assert!(!confirms(new_history(), &[2], true));
+        assert!(!confirms(Lineage::unmarked(Index(3), Term(1), 9), &[1, 2], true));
+    }
 }

@@ -74,3 +74,45 @@ fn is_in_place_of(roster: &Roster, me: MemberId, member: &Member) -> bool {
 fn is_known(roster: &Roster, id: MemberId) -> bool {
     roster.is_removed(id) || roster.get(id).is_some_and(Member::has_run)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(id: u64, place: u64, has_run: bool) -> Member {
+        let peer_urls = vec![format!("http://m{place}")];
+        let client_urls = if has_run { peer_urls.clone() } else { Vec::new() };
+        Member { id: MemberId(id), peer_urls, client_urls, ..Member::default() }
+    }
+
+    fn roster(ran: &[bool]) -> Roster {
+        let members = (1..).zip(ran).map(|(id, has_run)| member(id, id, *has_run));
+        Roster::restore(members, [MemberId(7)], None, None, Default::default())
+    }
+
+    #[test]
+    fn a_history_is_settled_when_several_members_have_all_served_or_after_a_day() {
+        for (ran, minutes, expected) in [
+            (&[true, true][..], 0, true),
+            (&[true], 0, false),
+            (&[true, false], MINUTES_MAX - 1, false),
+            (&[true, false], MINUTES_MAX, true),
+        ] {
+            assert_eq!(is_settled(&roster(ran), &Alarms::default(), minutes), expected, "{ran:?}");
+        }
+    }
+
+    #[test]
+    fn a_list_supersedes_a_history_if_another_has_run_in_this_place_beside_a_stranger() {
+        for (listed, expected) in [
+            ([member(1, 5, true), member(3, 3, true)], true),
+            ([member(9, 1, true), member(2, 2, true)], true),
+            ([member(1, 1, true), member(2, 2, true)], false),
+            ([member(1, 1, true), member(7, 3, true)], false),
+            ([member(1, 1, true), member(3, 3, false)], false),
+            ([member(1, 1, false), member(3, 3, true)], false),
+        ] {
+            assert_eq!(is_superseding(&roster(&[true, true, false]), MemberId(1), &listed), expected, "{listed:?}");
+        }
+    }
+}

@@ -471,4 +471,35 @@ mod tests {
         driver.set_leader_term(None, EXTEND, 2_400);
         assert_eq!(effects(&mut driver), ["answer 1 Err(NotLeading)"]);
     }
+
+    #[test]
+    fn a_renewal_fails_if_its_clearing_is_rejected_or_its_lease_stays_unapplied() {
+        let mut driver = driver();
+        driver.poll(2_200);
+        driver.keep_alive(7, 1, 2_300);
+        assert_eq!(effects(&mut driver).len(), 2);
+        driver.proposed(5, Proposed::Clearing(7), 2_300);
+        assert!(driver.rejected(5) && !driver.rejected(5));
+        assert_eq!(effects(&mut driver), ["answer 1 Err(NotLeading)"]);
+
+        driver.notify(Notice::Committed(Index(20), ChangedLeases::Granted(8)), 2_300);
+        driver.keep_alive(8, 2, 2_300);
+        for (now, has_failed) in [(2_300 + RETRY, false), (2_301 + RETRY, true)] {
+            driver.poll(now);
+            assert_eq!(effects(&mut driver).contains(&"answer 2 Err(NotLeading)".to_owned()), has_failed);
+        }
+        assert!(driver.stats().checkpointed > 0);
+    }
+
+    #[test]
+    fn a_lease_is_held_until_exactly_its_last_change_is_applied() {
+        for (applied, is_revoked) in [(19, false), (20, true), (21, true)] {
+            let mut driver = driver();
+            driver.notify(Notice::Committed(Index(20), ChangedLeases::Altered(vec![7])), 0);
+            driver.notify(Notice::Applied(Index(applied)), 0);
+
+            driver.poll(10_001);
+            assert_eq!(effects(&mut driver) == ["propose Revocation(7) in 3"], is_revoked, "{applied}");
+        }
+    }
 }

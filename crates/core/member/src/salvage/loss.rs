@@ -73,3 +73,14 @@ fn span<T: fmt::Display + PartialEq>(one: &str, many: &str, range: &RangeInclusi
         (first, last) => format!("{many} {first} to {last}"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loss_names_one_position_or_a_range() {
+        assert!(Loss::Revisions(4..=4).to_string().starts_with("changes of revision 4:"));
+        assert!(Loss::Replayed(Index(4)..=Index(6)).to_string().contains("of log entries 4 to 6:"));
+    }
+}

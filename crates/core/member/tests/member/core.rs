@@ -731,6 +731,27 @@ fn membership_changes_wait_for_the_one_in_progress() {
 
 /// Two removals that were each safe when requested can together lose the quorum.
 #[test]
+fn a_voter_is_added_only_if_the_active_voters_remain_a_majority() {
+    use prost::Message as _;
+    let addition = proto::raftpb::ConfChange { node_id: 9, ..Default::default() }.encode_to_vec();
+
+    for (size, isolated, is_proposed) in [(1, 0, true), (2, 0, true), (3, 0, true), (3, 1, false), (4, 1, true)] {
+        let mut cluster = Cluster::with_leader(size);
+        (0..isolated).for_each(|number| cluster.isolate(size - number));
+        cluster.ticks(25);
+
+        cluster.at(1).hold_store = true;
+        for (id, data) in [(1, b"first".to_vec()), (2, addition.clone())] {
+            cluster.at(1).step(Input::ProposeChange(id, raft::EntryKind::ConfChange, data.into()));
+        }
+        cluster.at(1).hold_store = false;
+        cluster.at(1).settle();
+        cluster.ticks(3);
+        assert_eq!(cluster.at(1).commands().len() == 2, is_proposed, "{isolated} of {size}");
+    }
+}
+
+#[test]
 fn a_queued_change_is_proposed_only_with_enough_active_voters() {
     use prost::Message as _;
     use proto::raftpb::{ConfChange, ConfChangeType};

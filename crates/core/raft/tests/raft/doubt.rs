@@ -319,3 +319,37 @@ fn the_last_leader_proves_nothing_after_its_restart_or_a_later_term() {
         assert_eq!((cluster.member(2).raft.doubt(), cluster.leader()), (Doubt::Waiting, None), "{size} members");
     }
 }
+
+#[test]
+fn a_leader_with_another_entry_at_the_committed_index_shows_a_loss() {
+    for (committed, doubt) in [
+        ((2, 2), Doubt::Settled),
+        ((2, 1), Doubt::Abandoned(Index(1))),
+        ((5, 1), Doubt::Abandoned(Index(1))),
+        ((5, 2), Doubt::Waiting),
+    ] {
+        let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
+        raft.doubt_tail(TornTail { committed: (Index(committed.0), Term(committed.1)), ..TornTail::default() });
+
+        let entries = vec![Entry { index: Index(2), term: Term(2), kind: EntryKind::Normal, data: "new".into() }];
+        let append = Message { index: Index(1), log_term: Term(1), ..message(MessageKind::App, 2, 1, 2) };
+        raft.step(Message { entries: entries.into(), ..append }).unwrap();
+        take_all(&mut raft);
+        raft.step(Message { commit: Index(2), ..message(MessageKind::Heartbeat, 2, 1, 2) }).unwrap();
+        assert_eq!(raft.doubt(), doubt, "{committed:?}");
+    }
+}
+
+#[test]
+fn the_hash_for_a_model_checker_covers_the_progress_of_peers() {
+    let hasher = std::hash::RandomState::new();
+    let hash = |raft: &Raft| std::hash::BuildHasher::hash_one(&hasher, raft);
+    let mut cluster = Cluster::with(3, |_| {});
+    cluster.elect(1);
+    let mut raft = cluster.member(1).raft.clone();
+    assert_eq!(hash(&raft), hash(&cluster.member(1).raft));
+
+    let before = hash(&raft);
+    raft.report_unreachable(MemberId(2));
+    assert_ne!(hash(&raft), before, "only the progress of a peer differs");
+}

@@ -2,6 +2,7 @@
 
 mod copies;
 mod fixture;
+mod markers;
 mod tails;
 mod unreadable;
 
