@@ -57,11 +57,6 @@ impl ImagePlan {
         self.plan.size_bytes()
     }
 
-    /// The view that the image is made from.
-    pub fn view(&self) -> &View {
-        &self.view
-    }
-
     /// The raft snapshot data to send with the image: the v2 store that etcd expects, with the hash chain and the lineage
     /// in extra fields that etcd ignores.
     pub fn snapshot_data(&self) -> Result<Vec<u8>, Fault> {

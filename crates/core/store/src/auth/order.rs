@@ -142,4 +142,21 @@ mod tests {
         }
         assert_eq!(checksum, 2_707_533_247_460_202_830);
     }
+
+    /// Go's heapsort prefers the left one of two equal children, and leaves a parent above an equal child.
+    #[test]
+    fn a_part_with_too_many_bad_splits_is_sorted_by_heapsort() {
+        let sorted = |keys: &str, sort: fn(&mut [Permission])| -> Vec<i32> {
+            let permission = |(perm_type, key)| Permission { perm_type, key: vec![key].into(), ..Default::default() };
+            let mut part: Vec<_> = (0..).zip(keys.bytes()).map(permission).collect();
+            sort(&mut part);
+            part.iter().map(|permission| permission.perm_type).collect()
+        };
+
+        assert_eq!(sorted("aaaa", heapsort), [1, 2, 3, 0]);
+        assert_eq!(sorted("abb", heapsort), [0, 2, 1]);
+        for keys in ["abcdefghijklmn", "nmlkjihgfedcba", "hcmafkdnbiglej"] {
+            assert_eq!(sorted(keys, |part| quicksort(part, None, 0)), sorted(keys, sort_stably), "{keys}");
+        }
+    }
 }

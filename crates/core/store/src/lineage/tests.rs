@@ -39,6 +39,27 @@ fn a_revision_has_the_last_term_in_which_it_was_current() {
 }
 
 #[test]
+fn a_lineage_continues_an_earlier_one_up_to_the_first_mark_that_it_has_not_seen() {
+    let early = term(&founded(), Term(2), 1..=3);
+    let same_term = puts(&early, 4..=5);
+    let late = term(&same_term, Term(3), 6..=7);
+
+    assert_eq!([6, 7].map(|revision| same_term.continues(&early, revision)), [true, false]);
+    assert_eq!([6, 7].map(|revision| late.continues(&early, revision)), [true, false]);
+    assert!(!late.continues(&founded(), 1));
+    assert!(!early.continues(&late, 1));
+}
+
+#[test]
+fn going_back_drops_the_later_marks() {
+    let early = term(&founded(), Term(2), 1..=3);
+    let late = term(&early, Term(3), 4..=5);
+
+    assert_eq!(late.back_to(&Lineage::unmarked(early.applied, early.term, early.revision)), early);
+    assert_eq!([puts(&early, 4..=5), late].map(|later| later.has_marks_of(&early)), [true, false]);
+}
+
+#[test]
 fn a_member_that_lags_is_an_ancestor() {
     let early = term(&founded(), Term(2), 0..5);
     let late = term(&puts(&early, 5..9), Term(4), 9..20);

@@ -65,11 +65,6 @@ impl Plan {
         self.pages.size_bytes()
     }
 
-    /// The content of the image apart from its rows.
-    pub fn metadata(&self) -> &Metadata {
-        &self.metadata
-    }
-
     /// Writes the image, from its first byte to its last, given the rows that were planned.
     pub fn write(
         &self,

@@ -194,6 +194,21 @@ fn replies_are_encoded_as_responses() {
 }
 
 #[test]
+fn root_cannot_be_removed_while_authentication_is_enabled() {
+    let take = |name: &str, role: &str| {
+        let revoke = pb::AuthUserRevokeRoleRequest { name: name.into(), role: role.into() };
+        as_root(Request { auth_user_revoke_role: Some(revoke), ..request() })
+    };
+    for removal in [delete_user("root"), delete_role("root"), take("root", "root")] {
+        let (mut store, _) = protected(vec![add_role("root"), grant_role("ann", "root"), take("ann", "root")]);
+        assert_eq!(apply(&mut store, removal.clone()), Err(InvalidAuthMgmt));
+
+        apply(&mut store, disable()).unwrap();
+        assert!(apply(&mut store, removal).is_ok());
+    }
+}
+
+#[test]
 fn names_are_limited() {
     let (mut store, _) = protected(vec![add_user(&"n".repeat(NAME_BYTES_MAX))]);
     assert_eq!(apply(&mut store, add_user(&"n".repeat(NAME_BYTES_MAX + 1))), Err(RequestTooLarge));

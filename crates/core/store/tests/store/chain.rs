@@ -60,6 +60,7 @@ fn a_snapshot_carries_the_chain_and_is_verified_against_it() {
     let view = sender.view();
     let plan = view.image().unwrap();
     let (image, snapshot_data) = (image_of(&view), plan.snapshot_data().unwrap());
+    assert_eq!([&snapshot_data[..], b"{}"].map(store::snapshot::has_chain), [true, false]);
     let (disk, mut receiver) = new();
     receiver.install_with(&image, view.applied(), view.term(), view.conf_state(), &snapshot_data).unwrap();
     assert_eq!((receiver.view().link(), receiver.view().chain().base), (view.link(), store::chain::GENESIS));

@@ -4,6 +4,7 @@
 
 pub mod auth;
 pub mod compare;
+pub mod members;
 pub mod model;
 pub mod random;
 
@@ -83,6 +84,19 @@ pub fn range_request(key: &str, end: &str, revision: i64) -> pb::RangeRequest {
         range_end: Bytes::copy_from_slice(end.as_bytes()),
         revision,
         ..Default::default()
+    }
+}
+
+/// A txn without compares.
+pub fn txn_request(
+    success: impl IntoIterator<Item = pb::request_op::Request>,
+    failure: impl IntoIterator<Item = pb::request_op::Request>,
+) -> pb::TxnRequest {
+    let operation = |request| pb::RequestOp { request: Some(request) };
+    pb::TxnRequest {
+        compare: Vec::new(),
+        success: success.into_iter().map(operation).collect(),
+        failure: failure.into_iter().map(operation).collect(),
     }
 }
 
