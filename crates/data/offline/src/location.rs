@@ -206,7 +206,7 @@ pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked
         Ok((store, recovered, None))
     };
     let opened = open().or_else(|fault| match RepairedCopy::after(&fault, &disk, Settings::default())? {
-        Some(RepairedCopy { store, recovered, cause }) => Ok((store, recovered, Some(cause))),
+        Some(RepairedCopy { store, recovered, cause, .. }) => Ok((store, recovered, Some(cause))),
         None => Err(fault),
     });
     let examined = opened.and_then(|(store, mut recovered, damage)| {

@@ -144,11 +144,12 @@ fn decide(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> R
 }
 
 fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
-    let Plan { kind, cause, has_damage, log, prefix, commit, lineage, proof, accepted_members, dropped } = plan;
+    let Plan { kind, cause, has_damage, is_torn, log, prefix, commit, lineage, proof, accepted_members, dropped } =
+        plan;
     crate::log::dropped::keep(disk, &dropped)?;
     // The next steps make the log look whole, so any doubt about its end must be recorded first.
     let was_flush = super::tail::before_repair(disk)?;
-    if kind == Kind::WalWithoutEnd {
+    if is_torn {
         super::tail::mark(disk)?;
     }
 

@@ -3,10 +3,10 @@
 use disk::{Disk, Overlay};
 use store::{Settings, Store};
 
-use super::dirs;
 use super::repair::{self, Options, Outcome};
+use super::{dirs, tail};
 use crate::Fault;
-use crate::log::{Log, Recovered};
+use crate::log::{self, Log, Recovered};
 
 /// Both logs as the next start would have them.
 pub struct RepairedCopy {
@@ -16,6 +16,8 @@ pub struct RepairedCopy {
     pub recovered: Recovered,
     /// A description of the damage.
     pub cause: String,
+    /// Whether a member with these files may wait for other voters, because its log may have lost its end.
+    pub may_wait: bool,
 }
 
 impl RepairedCopy {
@@ -27,13 +29,18 @@ impl RepairedCopy {
         if !repair::is_needed_after(fault) {
             return Ok(None);
         }
+
+        // The copy preallocates nothing, so its repair would overlook a cut.
+        let may_be_cut = log::scan_end(disk, dirs::LOG)?.is_flush && !tail::is_in_doubt(disk)?;
         let disk = Overlay::new(disk);
         let options = Options { store: settings, ..Options::default() };
         let Outcome::Repaired(report) = repair::repair(&disk, &options)? else { return Ok(None) };
-        let (_, recovered) = Log::open(&disk, dirs::LOG, 0)?;
+
+        let log = Log::read(&disk, dirs::LOG)?;
         Ok(Some(RepairedCopy {
             store: Store::open(&disk, dirs::STORE, options.store)?,
-            recovered,
+            may_wait: may_be_cut || tail::may_wait(&disk, &log)?,
+            recovered: log.recovered,
             cause: report.cause,
         }))
     }

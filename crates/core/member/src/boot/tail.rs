@@ -137,7 +137,7 @@ fn waited_and_term(disk: &dyn Disk) -> (u64, Option<Term>) {
 
 /// What the caller of [`check`] knows of the voters.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnlyVoter {
+pub(crate) enum OnlyVoter {
     /// This member is the only one.
     Now,
     /// Nothing, so only `member/progress` counts.
@@ -145,7 +145,7 @@ pub(super) enum OnlyVoter {
 }
 
 /// Refuses a log that ends before `member/progress`, if the member was or is the only voter.
-pub(super) fn check(disk: &dyn Disk, log: &Recovered, only_voter: OnlyVoter) -> Result<(), OpenError> {
+pub(crate) fn check(disk: &dyn Disk, log: &Recovered, only_voter: OnlyVoter) -> Result<(), OpenError> {
     match Progress::missing_from(disk, log)? {
         Some((record, loss)) if (only_voter == OnlyVoter::Now || record.is_only_voter) && record.is_binding(disk) => {
             Err(OpenError::lost_end(&loss))
@@ -160,38 +160,20 @@ pub(super) fn before_repair(disk: &dyn Disk) -> Result<bool, Fault> {
     if stop::read(disk)?.is_some() {
         return Ok(false);
     }
-    let end = log::scan_end(disk, LOG)?;
-    if may_be_torn(disk, &end) {
+    let log::End { last, is_flush } = log::scan_end(disk, LOG)?;
+    if last.is_none() || Log::read(disk, LOG).is_ok_and(|log| log.shows_loss()) {
         mark(disk)?;
     }
-    Ok(end.is_flush)
+    Ok(is_flush)
 }
 
-/// For a log with this `end`, which may be damaged elsewhere.
-fn may_be_torn(disk: &dyn Disk, end: &log::End) -> bool {
-    end.last.is_none() || Log::read(disk, LOG).is_ok_and(|log| log.shows_loss())
-}
-
-/// Refuses a log with which a start would not continue at once, unless a person has accepted the loss. etcd knows none of
-/// the markers, and would vote as if the log were whole.
-pub(crate) fn check_for_etcd(disk: &dyn Disk, log: &Recovered, is_only_voter: bool) -> Result<(), Fault> {
-    if is_only_voter {
-        return Ok(check(disk, log, OnlyVoter::Now)?);
+/// Whether the next start may wait for other voters. It need not on a disk that does not preallocate, which only a write
+/// would show.
+pub(crate) fn may_wait(disk: &dyn Disk, log: &Unopened) -> Result<bool, Fault> {
+    if is_in_doubt(disk)? {
+        return Ok(!is_loss_accepted(disk)?);
     }
-
-    let is_undecided = match is_in_doubt(disk)? {
-        true => !is_loss_accepted(disk)?,
-        false => Progress::missing_from(disk, log)?.is_some() || may_be_torn(disk, &log::scan_end(disk, LOG)?),
-    };
-    if !is_undecided {
-        return Ok(());
-    }
-
-    Err(Fault::Mismatch(format!(
-        "the write-ahead log of member {:x} may have lost its end, and etcd could then elect a leader without the last \
-         acknowledged writes: start the member with Quorate, wait until it is ready, stop it, and export then",
-        log.identity.member_id
-    )))
+    Ok(log.shows_loss() || log.is_flush() || Progress::missing_from(disk, &log.recovered)?.is_some())
 }
 
 /// A file that has ended with its last record was cut, if this disk preallocates. Only the reopened `log` shows that.

@@ -16,6 +16,7 @@ use super::{guard, snap, source};
 use crate::Fault;
 use crate::boot::archive::Archive;
 use crate::boot::progress::is_only_voter;
+use crate::boot::tail::OnlyVoter;
 use crate::boot::{self, RepairedCopy, dirs, force_new};
 use crate::files::{self, at, exists};
 use crate::history::saved;
@@ -56,14 +57,17 @@ pub struct Staged {
 /// If a disk operation fails, the data is damaged, or the member is not part of a cluster. The member can still run.
 pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault> {
     let mut damage = None;
-    let (store, recovered) = open(disk).or_else(|fault| {
-        let RepairedCopy { store, recovered, cause } = repair(disk, &fault)?.ok_or(fault)?;
+    let (store, recovered, may_wait) = open(disk).or_else(|fault| {
+        let RepairedCopy { store, recovered, cause, may_wait } = repair(disk, &fault)?.ok_or(fault)?;
         damage = Some(cause);
-        Ok::<_, Fault>((store, recovered))
+        Ok::<_, Fault>((store, recovered, may_wait))
     })?;
 
     let roster = force_new::store_roster_after(&store, &recovered.entries);
-    boot::tail::check_for_etcd(disk, &recovered, is_only_voter(&roster, recovered.identity.member_id))?;
+    let is_only_voter = is_only_voter(&roster, recovered.identity.member_id);
+    if is_only_voter {
+        boot::tail::check(disk, &recovered, OnlyVoter::Now)?;
+    }
     let loss = boot::tail::possible_loss(disk, &recovered)?;
 
     let (store, Recovered { identity, hard_state, entries, .. }) = apply_committed(store, recovered)?;
@@ -85,6 +89,16 @@ pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault
             identity.member_id
         )));
     }
+    // etcd knows no doubt, and would vote as if its log were whole.
+    if may_wait && !is_only_voter {
+        return Err(Fault::Mismatch(format!(
+            "the write-ahead log of member {:x} may have lost its end, so etcd could lose acknowledged writes: start the \
+             member with Quorate, stop it when it is ready, and export then. If it waits for voters that cannot return, \
+             `etcdutl accept-loss` permits the export",
+            identity.member_id
+        )));
+    }
+
     guard::place(disk)?;
     discard(disk)?;
     saved::update(disk, &mut None, &view.lineage().clone().continuing(saved::read(disk).as_ref()))?;
@@ -159,10 +173,14 @@ fn staged(disk: &dyn Disk) -> Result<Vec<String>, Fault> {
     Ok(paths)
 }
 
-/// Opens both logs. Changes stay in memory, because the member's flags are unknown here, and it may still run again.
-fn open(disk: &dyn Disk) -> Result<(Store, Recovered), Fault> {
+/// Opens both logs, and tells whether a start [may wait](boot::tail::may_wait). Changes stay in memory, because the
+/// member's flags are unknown here, and it may still run again.
+fn open(disk: &dyn Disk) -> Result<(Store, Recovered, bool), Fault> {
     boot::repair::check_complete(disk)?;
-    let (_, recovered) = Log::open(&Overlay::new(disk), dirs::LOG, 0)?;
+    let log = Log::read(disk, dirs::LOG)?;
+    let may_wait = boot::tail::may_wait(disk, &log)?;
+    let recovered = log.recovered;
+
     // etcd knows neither record, and would run without acknowledged entries.
     boot::rollback::check(disk, &recovered)?;
     boot::repair::check_stop(disk, &recovered)?;
@@ -174,7 +192,7 @@ fn open(disk: &dyn Disk) -> Result<(Store, Recovered), Fault> {
         boot::install_pending(disk, &mut Store::open(disk, dirs::STORE, Settings::default())?, &recovered)?;
         store = open()?;
     }
-    Ok((store, recovered))
+    Ok((store, recovered, may_wait))
 }
 
 /// Repairs both logs in memory, unless the result depends on `--max-learners`.

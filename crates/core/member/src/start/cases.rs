@@ -245,7 +245,11 @@ fn no_id(it: &Situation<'_>) -> Option<Decision> {
         }
         (_, Some(cluster_id), _) if !place.peers.is_empty() => {
             let urls = place.peers.iter().map(|peer| peer.url.clone()).collect();
-            let is_empty = !matches!(it.local.files, Files::Damaged(_));
+            // Stored files are those of a first start, and files are set aside only after a new id was granted.
+            let is_empty = match it.local.files {
+                Files::Empty | Files::Stored(_) | Files::SetAside(_) | Files::Rejoining(_) => true,
+                Files::Damaged(_) => false,
+            };
             return Some(Action::AskLeader(RejoinCall { request, cluster_id, urls, is_empty }).into());
         }
         (_, cluster_id, _) => Obstacle::NoPeer(it.survey.failures_for(cluster_id)),

@@ -150,6 +150,8 @@ fn leadership_differs(status: &Status, before: &Status) -> bool {
         || status.role != before.role
         || status.is_learner != before.is_learner
         || status.stall != before.stall
+        || status.doubt != before.doubt
+        || status.awaited_voters != before.awaited_voters
 }
 
 impl Consumer for Driver {

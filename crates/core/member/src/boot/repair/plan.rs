@@ -39,6 +39,8 @@ pub struct Plan {
     pub kind: Kind,
     pub cause: String,
     pub has_damage: bool,
+    /// Whether the member must doubt the end of its log. A hidden hard state counts as a torn one.
+    pub is_torn: bool,
     /// The contents of a new write-ahead log, if one is needed.
     pub log: Option<Recovered>,
     /// The part of the revision log that remains. Without one, the store starts empty or from a received snapshot.
@@ -63,6 +65,8 @@ pub struct Evidence {
     /// See [`has_damage`](super::has_damage).
     pub has_damage: bool,
     log: Suffix,
+    /// Whether `member/vote` is current, so that the start can take a hidden vote from it.
+    has_vote_record: bool,
     store: Survey,
     contents: Contents,
     stop: Option<Stop>,
@@ -98,12 +102,12 @@ impl Evidence {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
         }
 
-        if let Some(identity) = log.identity
-            && !log.has_vote
-            && !is_vote_outdated(disk)?
-        {
-            log.has_vote = recover_vote(disk, identity, &mut log.hard_state)? != VoteRecord::Unknown;
-        }
+        let has_vote_record = match log.identity {
+            Some(identity) if !is_vote_outdated(disk)? => {
+                recover_vote(disk, identity, &mut log.hard_state.clone())? != VoteRecord::Unknown
+            }
+            _ => false,
+        };
 
         let contents = Contents::of(disk, &log, &store);
         // Ids follow from the flags, so they do not tell two histories apart. A repair would apply the entries of one
@@ -147,6 +151,7 @@ impl Evidence {
         Ok(Evidence {
             has_damage: is_corrupt || (must_fit && !fits),
             log,
+            has_vote_record,
             store,
             contents,
             stop,
@@ -290,6 +295,7 @@ impl Evidence {
 
         let dropped = std::mem::take(&mut self.dropped);
         let has_damage = self.has_damage;
+        let is_torn = kind == Kind::WalWithoutEnd || is_safe && !is_sole && !self.log.has_vote;
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
             // The new log must never be opened as a member of the old cluster, not even after a crash.
@@ -300,6 +306,7 @@ impl Evidence {
             kind,
             cause,
             has_damage,
+            is_torn,
             log,
             prefix,
             commit,
@@ -322,9 +329,10 @@ impl Evidence {
         self.doubt.as_ref().map_or(self.log.base, |doubt| doubt.index)
     }
 
-    /// Whether the log has its identity, the last vote, and all entries after its base.
+    /// Whether the files have the identity, the last vote, and all entries after the base of the log.
     fn is_proven(&self) -> bool {
-        self.log.identity.is_some() && self.log.has_vote && self.log.has_end && self.loss.is_none()
+        let has_vote = self.log.has_vote || self.has_vote_record;
+        self.log.identity.is_some() && has_vote && self.log.has_end && self.loss.is_none()
     }
 
     /// Whether an image can replace the entries up to the base. No member may ever apply one that is not committed.

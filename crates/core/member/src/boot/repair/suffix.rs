@@ -23,7 +23,7 @@ pub struct Suffix {
     pub identity: Option<Identity>,
     /// The last intact hard state.
     pub hard_state: HardState,
-    /// Whether no gap can hide a later term or vote.
+    /// Whether no gap can hide a later one.
     pub has_vote: bool,
     /// The index before `entries`.
     pub base: Index,

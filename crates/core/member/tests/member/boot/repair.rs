@@ -92,8 +92,9 @@ fn a_damaged_vote_is_taken_from_its_second_record_only_if_that_is_current() {
 
     let disk = disk_with(&files, 1);
     assert_eq!(PLAIN.start(&disk, &options()).unwrap().unwrap(), Some(Kind::Wal));
-    let status = open(&disk).core.raft_status();
-    assert_eq!((status.term, status.vote), (HARD_STATE.term, HARD_STATE.vote));
+    let core = open(&disk).core;
+    assert_eq!((core.raft_status().term, core.raft_status().vote), (HARD_STATE.term, HARD_STATE.vote));
+    assert_eq!(core.status().doubt, raft::Doubt::Waiting, "the commit index in that record is lost");
 
     for (path, bytes) in [(dirs::VOTE, b"damaged".to_vec()), (dirs::PROGRESS, tails::progress_of_an_older_build())] {
         let mut files = files.clone();

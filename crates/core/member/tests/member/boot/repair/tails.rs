@@ -19,11 +19,17 @@ fn with_record(files: &Files, record: Progress) -> SimDisk {
     disk
 }
 
-/// A record without the flag that vouches for `member/vote`.
+/// A record of this member with these further fields.
+fn record<const N: usize>(fields: [u64; N]) -> Vec<u8> {
+    let fields = [IDENTITY.member_id.0, IDENTITY.cluster_id].into_iter().chain(fields);
+    let mut bytes: Vec<u8> = fields.flat_map(u64::to_le_bytes).collect();
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    bytes
+}
+
+/// It lacks the flag that vouches for `member/vote`.
 pub fn progress_of_an_older_build() -> Vec<u8> {
-    let mut progress = [IDENTITY.member_id.0, IDENTITY.cluster_id, 1, 1, 0].map(u64::to_le_bytes).concat();
-    progress.extend(crc32c::crc32c(&progress).to_le_bytes());
-    progress
+    record([1, 1, 0])
 }
 
 fn losses(disk: &SimDisk) -> Vec<Loss> {
@@ -139,10 +145,21 @@ fn a_member_that_would_wait_is_exported_only_after_a_decision() {
     let beyond = Progress { applied: (Index(LAST + 1), TERM), is_only_voter: false, ..RECORD };
     assert_eq!(export(&disk_with(&PLAIN.files(), 1)), Ok(None));
 
-    let torn_and_damaged = flip_value(&cut(PLAIN), dirs::LOG, 20);
-    for disk in [disk_with(&cut(PLAIN), 1), disk_with(&torn_and_damaged, 1), with_record(&PLAIN.files(), beyond)] {
+    let whole = PLAIN.files();
+    let newest = paths(&whole, dirs::LOG).pop().unwrap();
+    let cut_at_a_frame = Damage::Cut(whole[newest].len() - 24).apply(&whole, newest);
+    let mut without_vote = whole.clone();
+    without_vote.insert(dirs::VOTE.to_owned(), record([HARD_STATE.term.0 + 1, 9]));
+
+    for files in [&cut_at_a_frame, &flip_value(&cut_at_a_frame, dirs::LOG, 20)] {
+        assert!(export(&disk_with(files, 1)).unwrap_err().contains("may have lost its end"));
+    }
+
+    let both = |files: &Files| [disk_with(files, 1), disk_with(&flip_value(files, dirs::LOG, 20), 1)];
+    for disk in both(&cut(PLAIN)).into_iter().chain(both(&without_vote)).chain([with_record(&whole, beyond)]) {
         assert!(export(&disk).unwrap_err().contains("may have lost its end"), "before a start");
         PLAIN.start(&disk, &options()).unwrap().unwrap();
+        drop(open(&disk));
         assert!(export(&disk).unwrap_err().contains("may have lost its end"), "during the wait");
 
         assert!(tail::accept_loss(&disk).unwrap());
