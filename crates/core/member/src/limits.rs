@@ -180,3 +180,20 @@ pub const fn request_timeout(election_timeout: Duration) -> Duration {
 
 /// The allowance for gRPC overhead on top of `--max-request-bytes`.
 pub const GRPC_OVERHEAD_BYTES: usize = 512 << 10;
+
+// What one step may hold fits into the limit of the next.
+const _: () = {
+    assert!(0 < WATCH_INLINE_BYTES_MIN);
+    assert!(WATCH_INLINE_BYTES_MIN < WATCH_SHARE_BYTES);
+    assert!(WATCH_SHARE_BYTES < WATCH_BATCH_BYTES_MAX);
+    assert!(WATCH_BATCH_BYTES_MAX < WATCH_INLINE_BYTES_MAX);
+    assert!(WATCH_INLINE_BYTES_MAX < WATCH_BYTES_MAX);
+    assert!(0 < LOG_BATCH_BYTES_MAX);
+    assert!(LOG_BATCH_BYTES_MAX < IN_FLIGHT_BYTES_MAX);
+    assert!(IN_FLIGHT_BYTES_MAX < MESSAGE_BYTES_MAX);
+    assert!(IN_FLIGHT_BYTES_MAX < UNCOMMITTED_BYTES_MAX);
+    assert!(0 < APPLY_BATCH_BYTES_MAX);
+    assert!((APPLY_BATCH_BYTES_MAX as u64) < UNSYNCED_BYTES_MAX);
+    assert!(UNSYNCED_BYTES_MAX < TAIL_BYTES_MAX);
+    assert!(TAIL_BYTES_MAX < APPLY_BACKLOG_BYTES_MAX);
+};

@@ -776,3 +776,16 @@ fn a_queued_change_is_proposed_only_with_enough_active_voters() {
     cluster.ticks(15);
     assert_eq!(cluster.at(1).commands().len(), 2, "enough voters answer again");
 }
+
+#[test]
+fn a_follower_allows_late_commits_only_while_nobody_watches() {
+    for (is_watched, flag) in [(false, 1), (true, 0)] {
+        let mut cluster = Cluster::with_leader(3);
+        cluster.at(2).step(Input::Watched(is_watched));
+        cluster.at(1).propose(1);
+
+        let append = cluster.at(1).sent.iter().find(|message| message.to == MemberId(2)).unwrap().clone();
+        cluster.at(2).step(Input::Message(append));
+        assert_eq!(cluster.at(2).sent.last().unwrap().commit, Index(flag));
+    }
+}

@@ -150,6 +150,9 @@ fn marks_that_an_older_build_has_not_continued_are_dropped() {
 fn the_text_is_parsed_again() {
     let lineage = term(&term(&founded(), Term(2), 0..3), Term(5), 3..9);
     assert_eq!(lineage.to_string().parse(), Ok(lineage));
+    for text in ["1.2.3,4.5", "1.2.3,4.5.6.0", "1.2.3,4.5.0.1", "1.2.3,4.5.6.1,7.2.3.9"] {
+        assert_eq!(text.parse::<Lineage>().unwrap().to_string(), text);
+    }
     for text in ["", "1.2.3", "1.2,0.0", "1.2.3,0.0,", "1.2.3,0.0,5.2.1.0,4.2.1.0", "1.2.x,0.0"] {
         assert_eq!(text.parse::<Lineage>(), Err(Malformed), "{text}");
     }

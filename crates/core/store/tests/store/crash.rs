@@ -195,3 +195,18 @@ fn no_crash_loses_what_was_synced() {
 fn no_crash_loses_what_was_synced_when_entries_fill_several_frames() {
     crash_everywhere(&short_frames(), 5..8);
 }
+
+#[test]
+fn no_failed_write_or_sync_is_taken_for_a_full_disk() {
+    for seed in 0..60 {
+        let disk = SimDisk::new(seed, SimFaults::default());
+        let mut store = Store::create(&disk, "store", Settings { segment_bytes: 1 << 10, ..settings() }).unwrap();
+        disk.set_faults(SimFaults { write_error: 0.03, sync_error: 0.03, ..SimFaults::default() });
+
+        let has_failed = (1..=20).any(|index| {
+            let applied = store.apply(&[entry(index, put("key", &"v".repeat(2 << 10)))], &|_| false);
+            applied.and_then(|_| store.sync()).is_err()
+        });
+        assert_eq!(has_failed, disk.stats().write_errors + disk.stats().sync_errors > 0, "seed {seed}");
+    }
+}

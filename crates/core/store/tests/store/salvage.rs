@@ -195,6 +195,20 @@ fn swept_and_installed_logs_complete_others() {
 }
 
 #[test]
+fn a_snapshot_is_complete_at_its_own_revision_despite_a_later_compaction() {
+    let all = compacted_history();
+    let disk = installed_log(&all[..5], &[]);
+    let mut store = Store::open(&disk, DIR, settings()).unwrap();
+    for entry in all[5..].chunks(1) {
+        store.apply(entry, &|_| false).unwrap();
+    }
+    store.sync().unwrap();
+    damage(&disk, &["<d>"]);
+
+    assert_eq!(merged(&all, &[disk]), "entry 6, lacks [8..=8] and metadata after 7");
+}
+
+#[test]
 fn a_flipped_bit_in_any_header_or_item_is_repaired_by_another_log() {
     let history = history();
     let logs = [log(&history, 2, &[]), log(&history, 3, &[])];

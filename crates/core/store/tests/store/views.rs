@@ -255,3 +255,11 @@ fn a_flagged_grant_keeps_a_ttl_below_the_minimum() {
 
     assert_eq!([1, 2].map(|id| store.view().lease(id).unwrap().ttl_seconds()), [2, 1]);
 }
+
+#[test]
+fn alarms_and_refusals_are_shown_as_in_etcd() {
+    use store::{AlarmKind, Refusal};
+
+    assert_eq!([0, 1, 2, 7].map(|kind| AlarmKind(kind).to_string()), ["NONE", "NOSPACE", "CORRUPT", "7"]);
+    assert_eq!(Refusal::PermissionDenied.to_string(), "etcdserver: permission denied");
+}

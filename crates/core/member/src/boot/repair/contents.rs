@@ -181,3 +181,19 @@ fn unless_foreign<T>(read: Result<T, Fault>) -> Result<Option<T>, Fault> {
         read => read.map(Some),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unused_restore_accepts_only_an_image_from_before_the_first_election() {
+        let empty = Contents::read(&disk::SimDisk::new(1, Default::default())).unwrap();
+        let restored = Contents { is_unused_restore: true, ..empty };
+        let refuses = |term, revision| restored.refuses(&Lineage::unmarked(Index(3), term, revision));
+
+        assert!(!refuses(FOUNDING_TERM, 9));
+        assert!(refuses(FOUNDING_TERM.next(), 9));
+        assert!(refuses(FOUNDING_TERM, 1), "a bootstrap");
+    }
+}
