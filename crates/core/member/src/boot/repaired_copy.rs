@@ -6,7 +6,7 @@ use store::{Settings, Store};
 use super::repair::{self, Options, Outcome};
 use super::{dirs, tail};
 use crate::Fault;
-use crate::log::{self, Log, Recovered};
+use crate::log::{Log, Recovered};
 
 /// Both logs as the next start would have them.
 pub struct RepairedCopy {
@@ -16,8 +16,8 @@ pub struct RepairedCopy {
     pub recovered: Recovered,
     /// A description of the damage.
     pub cause: String,
-    /// Whether a member with these files may wait for other voters, because its log may have lost its end.
-    pub may_wait: bool,
+    /// Whether a member with these files would wait for other voters, because its log may have lost its end.
+    pub would_wait: bool,
 }
 
 impl RepairedCopy {
@@ -29,9 +29,6 @@ impl RepairedCopy {
         if !repair::is_needed_after(fault) {
             return Ok(None);
         }
-
-        // The copy preallocates nothing, so its repair would overlook a cut.
-        let may_be_cut = log::scan_end(disk, dirs::LOG)?.is_flush && !tail::is_in_doubt(disk)?;
         let disk = Overlay::new(disk);
         let options = Options { store: settings, ..Options::default() };
         let Outcome::Repaired(report) = repair::repair(&disk, &options)? else { return Ok(None) };
@@ -39,7 +36,7 @@ impl RepairedCopy {
         let log = Log::read(&disk, dirs::LOG)?;
         Ok(Some(RepairedCopy {
             store: Store::open(&disk, dirs::STORE, options.store)?,
-            may_wait: may_be_cut || tail::may_wait(&disk, &log)?,
+            would_wait: tail::would_wait(&disk, &log)?,
             recovered: log.recovered,
             cause: report.cause,
         }))

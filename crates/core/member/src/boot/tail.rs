@@ -167,13 +167,26 @@ pub(super) fn before_repair(disk: &dyn Disk) -> Result<bool, Fault> {
     Ok(is_flush)
 }
 
-/// Whether the next start may wait for other voters. It need not on a disk that does not preallocate, which only a write
-/// would show.
-pub(crate) fn may_wait(disk: &dyn Disk, log: &Unopened) -> Result<bool, Fault> {
+/// Whether a member with peers waits for them at its next start, unless only a [cut](would_find_cut) shows the loss.
+pub(crate) fn would_wait(disk: &dyn Disk, log: &Unopened) -> Result<bool, Fault> {
     if is_in_doubt(disk)? {
         return Ok(!is_loss_accepted(disk)?);
     }
-    Ok(log.shows_loss() || log.is_flush() || Progress::missing_from(disk, &log.recovered)?.is_some())
+    Ok(log.shows_loss() || Progress::missing_from(disk, &log.recovered)?.is_some())
+}
+
+/// Whether [`mark_if_cut`] will begin a doubt at the next start. This preallocates another file, to keep the evidence.
+pub(crate) fn would_find_cut(disk: &dyn Disk) -> Result<bool, Fault> {
+    if is_in_doubt(disk)? || !log::scan_end(disk, LOG)?.is_flush {
+        return Ok(false);
+    }
+
+    let path = format!("{LOG}/probe");
+    files::remove(disk, &path)?;
+    let probe = disk.open(&path, OpenMode::Create).map_err(files::at(&path))?;
+    let preallocates = probe.allocate(1).is_ok() && !probe.is_empty().map_err(files::at(&path))?;
+    files::remove(disk, &path)?;
+    Ok(preallocates)
 }
 
 /// A file that has ended with its last record was cut, if this disk preallocates. Only the reopened `log` shows that.

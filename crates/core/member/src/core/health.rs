@@ -415,4 +415,14 @@ mod tests {
             assert_eq!(health.campaign_delay(&raft), Ticks::MAX);
         }
     }
+
+    #[test]
+    fn traffic_fades_over_two_election_timeouts() {
+        let (mut health, mut raft) = follower(Assessment::default());
+        health.now = 100;
+        health.traffic = 2_000;
+
+        health.tick(&mut raft, &VOTERS, Index(0), Index(0));
+        assert_eq!(health.traffic, 1_900);
+    }
 }

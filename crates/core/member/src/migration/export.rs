@@ -57,10 +57,10 @@ pub struct Staged {
 /// If a disk operation fails, the data is damaged, or the member is not part of a cluster. The member can still run.
 pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault> {
     let mut damage = None;
-    let (store, recovered, may_wait) = open(disk).or_else(|fault| {
-        let RepairedCopy { store, recovered, cause, may_wait } = repair(disk, &fault)?.ok_or(fault)?;
+    let (store, recovered, would_wait) = open(disk).or_else(|fault| {
+        let RepairedCopy { store, recovered, cause, would_wait } = repair(disk, &fault)?.ok_or(fault)?;
         damage = Some(cause);
-        Ok::<_, Fault>((store, recovered, may_wait))
+        Ok::<_, Fault>((store, recovered, would_wait))
     })?;
 
     let roster = force_new::store_roster_after(&store, &recovered.entries);
@@ -90,7 +90,7 @@ pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault
         )));
     }
     // etcd knows no doubt, and would vote as if its log were whole.
-    if may_wait && !is_only_voter {
+    if !is_only_voter && (would_wait || boot::tail::would_find_cut(disk)?) {
         return Err(Fault::Mismatch(format!(
             "the write-ahead log of member {:x} may have lost its end, so etcd could lose acknowledged writes: start the \
              member with Quorate, stop it when it is ready, and export then. If it waits for voters that cannot return, \
@@ -173,12 +173,12 @@ fn staged(disk: &dyn Disk) -> Result<Vec<String>, Fault> {
     Ok(paths)
 }
 
-/// Opens both logs, and tells whether a start [may wait](boot::tail::may_wait). Changes stay in memory, because the
+/// Opens both logs, and tells whether a start [would wait](boot::tail::would_wait). Changes stay in memory, because the
 /// member's flags are unknown here, and it may still run again.
 fn open(disk: &dyn Disk) -> Result<(Store, Recovered, bool), Fault> {
     boot::repair::check_complete(disk)?;
     let log = Log::read(disk, dirs::LOG)?;
-    let may_wait = boot::tail::may_wait(disk, &log)?;
+    let would_wait = boot::tail::would_wait(disk, &log)?;
     let recovered = log.recovered;
 
     // etcd knows neither record, and would run without acknowledged entries.
@@ -192,7 +192,7 @@ fn open(disk: &dyn Disk) -> Result<(Store, Recovered, bool), Fault> {
         boot::install_pending(disk, &mut Store::open(disk, dirs::STORE, Settings::default())?, &recovered)?;
         store = open()?;
     }
-    Ok((store, recovered, may_wait))
+    Ok((store, recovered, would_wait))
 }
 
 /// Repairs both logs in memory, unless the result depends on `--max-learners`.

@@ -131,3 +131,20 @@ async fn a_voter_with_damaged_files_is_awaited_although_it_asks_for_a_new_id() {
     put(&cluster.members[2], "later").await;
     expect_values(&mut cluster.members[2]).await;
 }
+
+#[tokio::test]
+async fn a_crashed_member_is_exported_unless_its_log_was_cut() {
+    let mut cluster = Cluster::start("wait-export", 3, &SHORT).await;
+    fill(&cluster).await;
+    cluster.kill_all_when_durable().await;
+    let export = |member: &Member| {
+        command::run(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&member.data), b"")
+    };
+
+    let file = damage::segments(&cluster.members[1].data, damage::Log::WriteAhead).pop().expect("a segment");
+    let end = damage::frame_ends(&std::fs::read(&file).unwrap()).last().expect("a frame");
+    damage::cut(&file, end as u64);
+    let refused = export(&cluster.members[1]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("may have lost its end"), "{refused:?}");
+    assert!(export(&cluster.members[0]).status.success());
+}

@@ -146,14 +146,8 @@ fn a_member_that_would_wait_is_exported_only_after_a_decision() {
     assert_eq!(export(&disk_with(&PLAIN.files(), 1)), Ok(None));
 
     let whole = PLAIN.files();
-    let newest = paths(&whole, dirs::LOG).pop().unwrap();
-    let cut_at_a_frame = Damage::Cut(whole[newest].len() - 24).apply(&whole, newest);
     let mut without_vote = whole.clone();
     without_vote.insert(dirs::VOTE.to_owned(), record([HARD_STATE.term.0 + 1, 9]));
-
-    for files in [&cut_at_a_frame, &flip_value(&cut_at_a_frame, dirs::LOG, 20)] {
-        assert!(export(&disk_with(files, 1)).unwrap_err().contains("may have lost its end"));
-    }
 
     let both = |files: &Files| [disk_with(files, 1), disk_with(&flip_value(files, dirs::LOG, 20), 1)];
     for disk in both(&cut(PLAIN)).into_iter().chain(both(&without_vote)).chain([with_record(&whole, beyond)]) {
