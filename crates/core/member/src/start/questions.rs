@@ -55,7 +55,7 @@ pub(super) fn questions(flags: &Flags, local: &LocalState, survey: &Survey) -> Q
     };
 
     let listed = survey.earlier.iter().flat_map(|claim| &claim.listed_urls);
-    let needs_versions = local.is_empty() && survey.earlier.is_none();
+    let needs_versions = local.is_empty();
     Questions { needs_versions, ..Questions::of(flags, flags.other_urls().chain(in_files).chain(listed)) }
 }
 

@@ -4,6 +4,7 @@ use super::cases::decide;
 use super::decision::{Action, Decision};
 use super::local::{Files, Logs, Stored, Unreadable};
 use super::questions::questions;
+use super::survey::Claim;
 use super::*;
 use crate::boot::repair::Peers;
 use crate::boot::{Rosters, Start};
@@ -11,6 +12,7 @@ use crate::first_start::OTHER_TOKEN;
 use crate::history::{HistorySummary, Lineage};
 use crate::ids::{Index, MemberId, Term};
 use crate::log::Identity;
+use crate::rejoin::Data;
 use disk::{SimDisk, SimFaults};
 use store::roster::{Member, Roster};
 use syntax::Version;
@@ -412,8 +414,9 @@ fn a_first_start_is_repeated_with_a_longer_list_only_if_it_is_strict_and_may_rej
 
 #[test]
 fn an_ordinary_restart_waits_for_no_peer_that_is_down() {
-    let rows: [(usize, bool, bool, Change); 7] = [
+    let rows: [(usize, bool, bool, Change); 8] = [
         (2, false, true, |_| {}),
+        (2, false, true, |it| it.survey.earlier = Some(Claim::new(Data::Empty, None, &[]))),
         (2, true, false, |it| _ = it.store()),
         (0, false, false, |it| it.store().is_first_start = true),
         (0, false, false, |it| it.damage(true, Stage::Found)),
