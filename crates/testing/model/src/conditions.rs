@@ -58,7 +58,7 @@ pub const CONDITIONS: &[Condition] = &[
     Condition {
         rule: "a leader tells the end of its log only after it has stepped down",
         file: DOUBT,
-        edit: ("!matches!(self.state, State::Leader(_))", "true"),
+        edit: ("if matches!(self.state, State::Leader(_)) { None }", "if false { None }"),
         failure: ("second-doubt", LostWrite),
     },
     Condition {
