@@ -1,4 +1,7 @@
-//! Clusters that the release 72e1f2da has written, and that a person has installed.
+//! Clusters of earlier builds. A person has installed those that the release 72e1f2da has written.
+//!
+//! `applied.tar.gz` has the folders and the host of a single member, after `init`, `apply`, `add-client app` and a put.
+//! Their formats are those of f1e07505, and their authorities last until January 2037.
 
 use super::{Site, assert_contains, guide};
 use std::fs;
@@ -93,4 +96,20 @@ fn hosts_with_the_package_keep_it() {
     site.host(11).run(
         "test ! -e /usr/local/bin/etcd; test ! -e /etc/systemd/system/etcd.service; test -z \"$(ls /usr/bin/etcd.*)\"",
     );
+}
+
+#[test]
+fn applied_folders_and_their_host_are_taken_as_they_are() {
+    let site = Site::new(&[11]);
+    let stored = project_root().join("crates/testing/e2e/tests/install/apply/applied.tar.gz");
+    for system in [&site.operator, site.host(11)] {
+        fs::copy(&stored, system.path("/root/applied.tar.gz")).unwrap();
+    }
+    site.operator.run("tar -xzpf applied.tar.gz cluster");
+    site.host(11).run("dpkg -i quorate.deb; tar -xzpf applied.tar.gz -C / etc var; systemctl enable --now etcd");
+
+    // The certificates of the clients may have expired.
+    site.admin("etcdutl cluster renew; etcdutl cluster apply --yes");
+    site.assert_applied("cluster");
+    assert_eq!(site.operator.retry(". cluster/app/env; etcdctl get /app/key --print-value-only"), "value\n");
 }
