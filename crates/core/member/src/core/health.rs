@@ -382,7 +382,7 @@ mod tests {
 
     #[test]
     fn an_assessment_counts_for_one_election_timeout() {
-        let assessment = Assessment { is_left_behind: true, wants_pings: true, quorum_delay: 3, ..Default::default() };
+        let assessment = Assessment { is_left_behind: true, wants_pings: true, quorum_delay: 3 };
 
         for (silence, receives_until, left_behind, pings) in
             [(ELECTION - 1, 0, 1, 1), (ELECTION, 0, 0, 0), (0, 100, 1, 1), (0, 101, 0, 1)]

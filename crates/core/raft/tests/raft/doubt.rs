@@ -333,7 +333,7 @@ fn a_leader_with_another_entry_at_the_committed_index_shows_a_loss() {
 
         let entries = vec![Entry { index: Index(2), term: Term(2), kind: EntryKind::Normal, data: "new".into() }];
         let append = Message { index: Index(1), log_term: Term(1), ..message(MessageKind::App, 2, 1, 2) };
-        raft.step(Message { entries: entries.into(), ..append }).unwrap();
+        raft.step(Message { entries, ..append }).unwrap();
         take_all(&mut raft);
         raft.step(Message { commit: Index(2), ..message(MessageKind::Heartbeat, 2, 1, 2) }).unwrap();
         assert_eq!(raft.doubt(), doubt, "{committed:?}");
