@@ -152,7 +152,10 @@ async fn a_wait_for_all_voters_is_named_survives_restarts_and_leaves_no_warning(
     let ready = until("the port opens", async || http1::try_get(member.client_port, "/readyz").await.ok()).await;
     assert!(ready.text().contains(WAITING), "{}", ready.text());
     let report = doctor(member);
-    assert!(report.contains(WAITING) && !report.contains("An election takes"), "{report}");
+    assert!(
+        report.contains("m2 does not vote until it hears from m3") && !report.contains("An election takes"),
+        "{report}"
+    );
     assert!(has_finding(member, "waiting"));
 
     let marker = member.data.join("member/tail-in-doubt");
