@@ -28,9 +28,9 @@ fn same(files: &Files, line: &str) -> Outcome {
     }
     // etcd's etcdutl lacks these commands.
     let is_ours = |line: &str| {
-        ["archive", "cluster", "compare", "dropped", "du", "export", "import", "salvage"]
+        ["accept-loss", "archive", "cluster", "compare", "dropped", "du", "export", "import", "salvage"]
             .iter()
-            .any(|name| line.starts_with(&format!("  {name}  ")))
+            .any(|name| line.starts_with(&format!("  {name} ")))
     };
     ours.0 = ours.0.split_inclusive('\n').filter(|line| !is_ours(line)).collect();
     assert_eq!(ours, theirs, "etcdutl {line}");
