@@ -6,7 +6,6 @@ mod deletion;
 mod dial;
 mod http;
 mod listing;
-mod mounts;
 mod variables;
 
 use std::fs::{self, DirBuilder};
@@ -24,7 +23,6 @@ pub use self::bucket::Credentials;
 use self::bucket::{Bucket, Service};
 pub(crate) use self::deletion::Undeleted;
 pub(crate) use self::listing::{Entry, Indexes};
-pub use self::mounts::check_mounted;
 pub use self::variables::set_default_variables;
 use crate::error::status;
 use crate::name::{Name, RESTORED, ROOT, TimelineId};
@@ -164,6 +162,11 @@ pub fn is_location(path: &Path) -> bool {
 
 fn key(name: &Name) -> Key {
     Key::from(name.to_string())
+}
+
+/// Refuses a directory whose file system is not mounted. An archive there would be lost together with its host.
+pub fn check_mounted(directory: &Path) -> Result<(), Error> {
+    offline::check_mounted(directory).map_err(Error::file("use the directory", directory))
 }
 
 /// Creates a directory that only its owner can read, unless it exists.

@@ -61,7 +61,25 @@ pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, StartErr
 pub fn check_directory(config: &Config) -> Result<(), StartError> {
     let remedy = || config.data_dir.read_dir().err().map(|error| advice(config, &error)).unwrap_or_default();
     config.check_data_dir().map_err(|error| inaccessible(config, error.to_string() + &remedy(), error.source))?;
+    refuse_missing_mount(config)?;
     refuse_foreign_directory(config)
+}
+
+/// Refuses an empty directory whose volume is not mounted. The member would count as lost, and its peers would stop
+/// waiting for the writes on that volume. A member that has its data there keeps starting.
+fn refuse_missing_mount(config: &Config) -> Result<(), StartError> {
+    let check = |flag: &str, dir: &Path| {
+        let refusal = |error| refused(config, format!("cannot use {flag} {}: {error}", dir.display()));
+        offline::check_mounted(dir).map_err(refusal)
+    };
+
+    if !config.data_dir.join("member").exists() {
+        check("--data-dir", &config.data_dir)?;
+    }
+    match wal_path::dir(config) {
+        Some(dir) if !wal_dir::has_log(config) && !offline::has_etcd_log(&dir) => check("--wal-dir", &dir),
+        _ => Ok(()),
+    }
 }
 
 /// Refuses a subdirectory of a data directory, where the member would start empty. Also refuses an interrupted restore,

@@ -8,6 +8,8 @@ mod logs;
 mod manifests;
 mod memory;
 mod overlooked;
+#[cfg(feature = "all")]
+mod privileged;
 mod records;
 mod signals;
 mod sockets;

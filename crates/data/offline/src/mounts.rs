@@ -1,13 +1,14 @@
-//! Notices a directory whose file system is not mounted. An archive there would be lost together with its host.
+//! Notices a directory whose file system is not mounted. It looks empty, and the mount hides what is written there.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::Error;
-
 /// Fails if `/etc/fstab` or a mount unit expects a file system at or above `directory`, and none is mounted there.
-pub fn check_mounted(directory: &Path) -> Result<(), Error> {
+///
+/// # Errors
+/// The message names the mount point and the remedy.
+pub fn check_mounted(directory: &Path) -> io::Result<()> {
     let (Ok(given), Ok(mounts)) = (std::path::absolute(directory), fs::read_to_string("/proc/self/mounts")) else {
         return Ok(());
     };
@@ -18,10 +19,10 @@ pub fn check_mounted(directory: &Path) -> Result<(), Error> {
     let expected = expected();
     let above = expected.iter().filter(|point| point.file_name().is_some_and(is_parent));
     match above.map(|point| resolve(point)).find(|point| path.starts_with(point) && !mounted.starts_with(point)) {
-        Some(point) => Err(Error::file("use the directory", directory)(io::Error::other(format!(
+        Some(point) => Err(io::Error::other(format!(
             "{} is not mounted; mount it, or remove its line in /etc/fstab or its mount unit",
             point.display()
-        )))),
+        ))),
         None => Ok(()),
     }
 }
