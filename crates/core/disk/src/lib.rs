@@ -106,6 +106,11 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn syncs(&self) -> bool {
         true
     }
+
+    /// False if [`DiskFile::allocate`] is known to have no effect.
+    fn may_preallocate(&self) -> bool {
+        false
+    }
 }
 
 /// Implements [`DiskFile::read_to_vec`] for any file.

@@ -365,6 +365,10 @@ impl Disk for OsDisk {
         self.syncs
     }
 
+    fn may_preallocate(&self) -> bool {
+        true
+    }
+
     fn exists(&self, path: &str) -> io::Result<bool> {
         match self.locate(path, Root::Allowed)?.stat() {
             Ok(_) => Ok(true),

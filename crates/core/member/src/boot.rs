@@ -162,9 +162,6 @@ pub fn try_open(
 
     let mut lost_log_end = progress::check_logs_exist(disk, identity, matches!(start, Start::Join))?;
     create_missing_logs(disk, identity, &store, log_segment_bytes)?;
-    if progress::is_vote_outdated(disk)? {
-        files::remove(disk, dirs::VOTE)?;
-    }
 
     // Both logs are checked before the write-ahead log is resumed. A refused start must keep a torn tail, which shows a
     // salvage that the end of the log may be lost.

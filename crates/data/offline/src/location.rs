@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use disk::{DirectoryLock, Disk, OsDisk, Overlay};
 use member::boot::{RepairedCopy, dirs, progress, repair, tail};
-use member::limits::LOG_SEGMENT_BYTES;
-use member::log::{Log, Recovered};
+use member::log::Recovered;
 use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN, WAL};
 use store::{Settings, Store};
 
@@ -178,6 +177,8 @@ pub struct Defects {
     pub damage: Option<String>,
     /// A description of the evidence that the logs have lost their end.
     pub loss: Option<String>,
+    /// See [`tail::needs_decision`].
+    pub needs_decision: bool,
 }
 
 /// Opens both logs without modifying any file. Damage is repaired in memory if possible.
@@ -201,18 +202,20 @@ pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked
     let open = || {
         repair::check_complete(&disk)?;
         let store = Store::open(&Overlay::new(&disk), dirs::STORE, Settings::default())?;
-        let (_, recovered) = Log::open(&Overlay::new(&disk), dirs::LOG, LOG_SEGMENT_BYTES)?;
+        let (recovered, would_doubt) = tail::read_log(&Overlay::new(&disk))?;
         repair::check_stop(&disk, &recovered)?;
-        Ok((store, recovered, None))
+        Ok((store, recovered, None, would_doubt))
     };
     let opened = open().or_else(|fault| match RepairedCopy::after(&fault, &disk, Settings::default())? {
-        Some(RepairedCopy { store, recovered, cause, .. }) => Ok((store, recovered, Some(cause))),
+        Some(RepairedCopy { store, recovered, cause, would_doubt }) => Ok((store, recovered, Some(cause), would_doubt)),
         None => Err(fault),
     });
-    let examined = opened.and_then(|(store, mut recovered, damage)| {
+    let examined = opened.and_then(|(store, mut recovered, damage, would_doubt)| {
         progress::raise_commit(&disk, &mut recovered)?;
+        let needs_decision = tail::needs_decision(&disk, &store, &recovered, would_doubt)?;
         let loss = tail::possible_loss(&disk, &recovered)?;
-        Ok((store, recovered, Defects { damage, loss }))
+        let loss = loss.or(needs_decision.then(|| "its log may have lost its end".to_owned()));
+        Ok((store, recovered, Defects { damage, loss, needs_decision }))
     });
     let (store, recovered, defects) = examined.map_err(|fault| Error::of_member(dir, fault))?;
     Ok((Locked { store, _owner: None, _locks }, recovered, defects))

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::OsDisk;
+use member::boot::dirs;
 use member::migration;
 use store::snapshot::{self, WriteError};
 use store::{Entry, EntryKind, Settings, Store, View};
@@ -82,6 +83,13 @@ impl Source {
                 dir.display()
             )));
         }
+        let is_rolled_back = dir.join(dirs::ROLLED_BACK).exists();
+        if defects.needs_decision || is_rolled_back {
+            let cause = defects.loss.as_deref().unwrap_or("it was rolled back");
+            let what = format!("{} may lack acknowledged writes: {cause}", dir.display());
+            return Err(Error::NeedsSalvage { what, dir: crate::advice::argument(dir) });
+        }
+
         recovered.entries.retain(|entry| entry.index > applied);
         Ok(Source { state: State::Member(Box::new(locked)), entries: recovered.entries, unverified: None, defects })
     }

@@ -79,10 +79,13 @@ impl Progress {
     }
 }
 
-/// Whether the last run has not kept the second record of the vote current. The log may have lost a later vote, and would
-/// then agree with that record again.
+/// Whether the last run may not have kept the second record of the vote current. The log may have lost a later vote, and
+/// would then agree with that record again. A build without that record writes this one without the flag.
 pub(super) fn is_vote_outdated(disk: &dyn Disk) -> Result<bool, Fault> {
-    Ok(files::read_record::<5>(disk, PROGRESS)?.is_some_and(|[.., flags]| flags & RECORDS_VOTE == 0))
+    match files::read_record::<5>(disk, PROGRESS)? {
+        Some([.., flags]) => Ok(flags & RECORDS_VOTE == 0),
+        None => files::exists(disk, PROGRESS),
+    }
 }
 
 /// Raises the commit index of `log` to the recorded entry, if it has that. The log syncs the index only with later entries.

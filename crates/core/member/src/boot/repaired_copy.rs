@@ -6,7 +6,7 @@ use store::{Settings, Store};
 use super::repair::{self, Options, Outcome};
 use super::{dirs, tail};
 use crate::Fault;
-use crate::log::{Log, Recovered};
+use crate::log::Recovered;
 
 /// Both logs as the next start would have them.
 pub struct RepairedCopy {
@@ -16,8 +16,8 @@ pub struct RepairedCopy {
     pub recovered: Recovered,
     /// A description of the damage.
     pub cause: String,
-    /// Whether a member with these files would wait for other voters, because its log may have lost its end.
-    pub would_wait: bool,
+    /// See [`tail::read_log`].
+    pub would_doubt: bool,
 }
 
 impl RepairedCopy {
@@ -33,11 +33,11 @@ impl RepairedCopy {
         let options = Options { store: settings, ..Options::default() };
         let Outcome::Repaired(report) = repair::repair(&disk, &options)? else { return Ok(None) };
 
-        let log = Log::read(&disk, dirs::LOG)?;
+        let (recovered, would_doubt) = tail::read_log(&disk)?;
         Ok(Some(RepairedCopy {
             store: Store::open(&disk, dirs::STORE, options.store)?,
-            would_wait: tail::would_wait(&disk, &log)?,
-            recovered: log.recovered,
+            recovered,
+            would_doubt,
             cause: report.cause,
         }))
     }

@@ -7,16 +7,18 @@
 //! The marker is empty, or has the seconds that the member has waited. The term in doubt may follow them, and at the end
 //! of the wait the fields of [`Unchecked`] instead.
 
+use super::force_new::store_roster_after;
 use super::open_error::OpenError;
-use super::progress::Progress;
+use super::progress::{Progress, is_only_voter, is_vote_outdated};
 use super::repair::stop;
 use crate::dirs::{LOG, LOSS_ACCEPTED, POSSIBLE_LOSS, PROGRESS, TAIL_IN_DOUBT, VOTE};
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{self, Log, Recovered, Unopened, VoteRecord};
 use crate::{Fault, files};
-use disk::{Disk, OpenMode};
+use disk::{Disk, OpenMode, Overlay};
 use raft::{Doubt, TornTail};
 use std::time::Duration;
+use store::Store;
 
 /// A doubt that the peers must settle.
 pub(super) struct Unsettled {
@@ -69,7 +71,8 @@ impl Tail {
             term: recovered.hard_state.term.max(recovered.end().1),
             is_flush: stop.is_none() && log.is_flush(),
             is_only_voter: is_only_voter || is_forced,
-            vote: log.vote,
+            // A record that is ahead proves the loss even then, but the lost vote may be later still.
+            vote: if is_vote_outdated(disk)? { VoteRecord::Unknown } else { log.vote },
             missing: record.map(|record| record.applied),
             loss,
         })
@@ -167,26 +170,35 @@ pub(super) fn before_repair(disk: &dyn Disk) -> Result<bool, Fault> {
     Ok(is_flush)
 }
 
-/// Whether a member with peers waits for them at its next start, unless only a [cut](would_find_cut) shows the loss.
-pub(crate) fn would_wait(disk: &dyn Disk, log: &Unopened) -> Result<bool, Fault> {
-    if is_in_doubt(disk)? {
-        return Ok(!is_loss_accepted(disk)?);
-    }
-    Ok(log.shows_loss() || Progress::missing_from(disk, &log.recovered)?.is_some())
+/// Reads the log for a tool, and tells whether a start would leave a doubt that nobody has ended.
+///
+/// # Errors
+/// As [`Log::open`].
+pub fn read_log(disk: &dyn Disk) -> Result<(Recovered, bool), Fault> {
+    let log = Log::read(disk, LOG)?;
+
+    let copy = Overlay::new(disk);
+    Tail::examine(&copy, &log, false, false)?.before_resume(&copy)?;
+
+    Ok((log.recovered, is_in_doubt(&copy)? && !is_loss_accepted(&copy)?))
 }
 
-/// Whether [`mark_if_cut`] will begin a doubt at the next start. This preallocates another file, to keep the evidence.
-pub(crate) fn would_find_cut(disk: &dyn Disk) -> Result<bool, Fault> {
-    if is_in_doubt(disk)? || !log::scan_end(disk, LOG)?.is_flush {
-        return Ok(false);
+/// Whether a start would wait for other voters, or be refused, because the log may have lost its end. No tool may then
+/// turn the files into a member that votes. `would_doubt` is from [`read_log`].
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn needs_decision(disk: &dyn Disk, store: &Store, log: &Recovered, would_doubt: bool) -> Result<bool, Fault> {
+    if is_only_voter(&store_roster_after(store, &log.entries), log.identity.member_id) {
+        return match check(disk, log, OnlyVoter::Now) {
+            Err(OpenError::Fault(fault)) => Err(fault),
+            checked => Ok(checked.is_err()),
+        };
     }
 
-    let path = format!("{LOG}/probe");
-    files::remove(disk, &path)?;
-    let probe = disk.open(&path, OpenMode::Create).map_err(files::at(&path))?;
-    let preallocates = probe.allocate(1).is_ok() && !probe.is_empty().map_err(files::at(&path))?;
-    files::remove(disk, &path)?;
-    Ok(preallocates)
+    // The files may be a copy, so nothing shows whether the disk of their last run has preallocated.
+    let may_be_cut = disk.may_preallocate() && !is_in_doubt(disk)? && log::scan_end(disk, LOG)?.is_flush;
+    Ok(would_doubt || may_be_cut)
 }
 
 /// A file that has ended with its last record was cut, if this disk preallocates. Only the reopened `log` shows that.

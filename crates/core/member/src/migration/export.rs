@@ -21,7 +21,7 @@ use crate::boot::{self, RepairedCopy, dirs, force_new};
 use crate::files::{self, at, exists};
 use crate::history::saved;
 use crate::ids::{Index, MemberId};
-use crate::log::{Identity, Log, Recovered};
+use crate::log::{Identity, Recovered};
 use disk::{Disk, Overlay};
 use proto::walpb;
 use raft::{Entry, HardState};
@@ -57,17 +57,17 @@ pub struct Staged {
 /// If a disk operation fails, the data is damaged, or the member is not part of a cluster. The member can still run.
 pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault> {
     let mut damage = None;
-    let (store, recovered, would_wait) = open(disk).or_else(|fault| {
-        let RepairedCopy { store, recovered, cause, would_wait } = repair(disk, &fault)?.ok_or(fault)?;
+    let (store, recovered, would_doubt) = open(disk).or_else(|fault| {
+        let RepairedCopy { store, recovered, cause, would_doubt } = repair(disk, &fault)?.ok_or(fault)?;
         damage = Some(cause);
-        Ok::<_, Fault>((store, recovered, would_wait))
+        Ok::<_, Fault>((store, recovered, would_doubt))
     })?;
 
     let roster = force_new::store_roster_after(&store, &recovered.entries);
-    let is_only_voter = is_only_voter(&roster, recovered.identity.member_id);
-    if is_only_voter {
+    if is_only_voter(&roster, recovered.identity.member_id) {
         boot::tail::check(disk, &recovered, OnlyVoter::Now)?;
     }
+    let needs_decision = boot::tail::needs_decision(disk, &store, &recovered, would_doubt)?;
     let loss = boot::tail::possible_loss(disk, &recovered)?;
 
     let (store, Recovered { identity, hard_state, entries, .. }) = apply_committed(store, recovered)?;
@@ -90,7 +90,7 @@ pub fn stage(disk: &dyn Disk, report: &dyn Fn(Progress)) -> Result<Staged, Fault
         )));
     }
     // etcd knows no doubt, and would vote as if its log were whole.
-    if !is_only_voter && (would_wait || boot::tail::would_find_cut(disk)?) {
+    if needs_decision {
         return Err(Fault::Mismatch(format!(
             "the write-ahead log of member {:x} may have lost its end, so etcd could lose acknowledged writes: start the \
              member with Quorate, stop it when it is ready, and export then. If it waits for voters that cannot return, \
@@ -173,13 +173,11 @@ fn staged(disk: &dyn Disk) -> Result<Vec<String>, Fault> {
     Ok(paths)
 }
 
-/// Opens both logs, and tells whether a start [would wait](boot::tail::would_wait). Changes stay in memory, because the
+/// Opens both logs, and tells whether a start [would be in doubt](boot::tail::read_log). Changes stay in memory, because the
 /// member's flags are unknown here, and it may still run again.
 fn open(disk: &dyn Disk) -> Result<(Store, Recovered, bool), Fault> {
     boot::repair::check_complete(disk)?;
-    let log = Log::read(disk, dirs::LOG)?;
-    let would_wait = boot::tail::would_wait(disk, &log)?;
-    let recovered = log.recovered;
+    let (recovered, would_doubt) = boot::tail::read_log(disk)?;
 
     // etcd knows neither record, and would run without acknowledged entries.
     boot::rollback::check(disk, &recovered)?;
@@ -192,7 +190,7 @@ fn open(disk: &dyn Disk) -> Result<(Store, Recovered, bool), Fault> {
         boot::install_pending(disk, &mut Store::open(disk, dirs::STORE, Settings::default())?, &recovered)?;
         store = open()?;
     }
-    Ok((store, recovered, would_wait))
+    Ok((store, recovered, would_doubt))
 }
 
 /// Repairs both logs in memory, unless the result depends on `--max-learners`.

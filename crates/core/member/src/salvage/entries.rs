@@ -17,7 +17,7 @@ use crate::boot::{self, dirs};
 use crate::core::entry::store_entry;
 use crate::files;
 use crate::ids::{Index, Term};
-use crate::log::{self, Hidden, Identity, Record, Scanned};
+use crate::log::{self, Hidden, Identity, Record, Scanned, VoteRecord, recover_vote};
 
 /// The memory for entries that wait for an earlier one from another log.
 const WAITING_BYTES_MAX: usize = 64 << 20;
@@ -77,6 +77,8 @@ impl<'a> Entries<'a> {
         let (mut tail, mut commit, mut term, mut conflict) = (Tail::default(), applied, Term(0), None);
         // The last entry that is known to be in the log at this place.
         let mut known: Option<(Index, Term)> = None;
+        // The last hard state, unless a gap may hide a later one.
+        let mut hard_state = None;
         let scanned = log::scan(&*source.disk, dirs::LOG, |scanned| match scanned {
             Scanned::Record(Record::Identity(identity)) => tail.identity = Some(identity),
             Scanned::Record(Record::Position { index, term }) => {
@@ -97,21 +99,25 @@ impl<'a> Entries<'a> {
             }
             Scanned::Record(Record::HardState(state)) => {
                 (commit, term) = (commit.max(state.commit), term.max(state.term));
+                hard_state = Some(state);
                 if let Some((index, term)) = known {
                     let leader = self.leader(index, term, Some(number));
                     leader.chosen = leader.chosen.max(state.commit.min(index));
                 }
             }
-            Scanned::Gap { hides: Hidden::Nothing | Hidden::HardState, .. } => {}
+            Scanned::Gap { hides: Hidden::Nothing, .. } => {}
+            Scanned::Gap { hides: Hidden::HardState, .. } => hard_state = None,
             Scanned::Gap { hides: Hidden::Entry, .. } => tail.last = None,
-            Scanned::Gap { .. } => (known, tail.last) = (None, None),
+            Scanned::Gap { .. } => (known, tail.last, hard_state) = (None, None, None),
         });
         scanned.map_err(|fault| source.error(fault))?;
         let last = log::intact_end(&*source.disk, dirs::LOG).map_err(|fault| source.error(fault))?;
         // A member in its first start may have lost the log of an earlier run under the same id.
         let exists = |marker| files::exists(&*source.disk, marker).map_err(|fault| source.error(fault));
         let is_unsettled = boot::tail::is_unsettled(&*source.disk).map_err(|fault| source.error(fault))?;
-        let may_be_outdated = exists(dirs::ROLLED_BACK)? || exists(dirs::FIRST_START)? || is_unsettled;
+        let vote = tail.identity.zip(hard_state).map(|(own, mut state)| recover_vote(&*source.disk, own, &mut state));
+        let has_lost_vote = vote.transpose().map_err(|fault| source.error(fault))? == Some(VoteRecord::Ahead);
+        let may_be_outdated = exists(dirs::ROLLED_BACK)? || exists(dirs::FIRST_START)? || is_unsettled || has_lost_vote;
         if let Some(progress) = Progress::read(&*source.disk).map_err(|fault| source.error(fault))?
             && *tail.identity.get_or_insert(progress.identity) == progress.identity
             && progress.is_beyond(known.unwrap_or_default())

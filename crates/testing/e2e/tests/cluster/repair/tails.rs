@@ -177,9 +177,11 @@ async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_file
     damage::copy(&member.data, &exported);
     let mut restore = command::new(ours("etcdutl"));
     restore.args(["snapshot", "restore"]).arg(&exported).arg("--data-dir").arg(cluster.directory.join("restored"));
-    for command in [&mut restore, command::new(ours("etcdutl")).arg("compare").arg(&exported)] {
-        let warnings = command::run(command, b"").stderr;
-        assert!(String::from_utf8_lossy(&warnings).contains("member/progress records index"), "{command:?}");
+    let mut compare = command::new(ours("etcdutl"));
+    for (command, succeeds) in [(&mut restore, false), (compare.arg("compare").arg(&exported), true)] {
+        let output = command::run(command, b"");
+        assert_eq!(output.status.success(), succeeds, "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("member/progress records index"), "{output:?}");
     }
     let export = command::run(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&exported), b"");
     let refusal = String::from_utf8_lossy(&export.stderr);

@@ -133,18 +133,31 @@ async fn a_voter_with_damaged_files_is_awaited_although_it_asks_for_a_new_id() {
 }
 
 #[tokio::test]
-async fn a_crashed_member_is_exported_unless_its_log_was_cut() {
+async fn a_crashed_member_is_restored_and_exported_unless_its_log_is_cut_or_torn() {
     let mut cluster = Cluster::start("wait-export", 3, &SHORT).await;
     fill(&cluster).await;
     cluster.kill_all_when_durable().await;
-    let export = |member: &Member| {
-        command::run(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&member.data), b"")
-    };
 
     let file = damage::segments(&cluster.members[1].data, damage::Log::WriteAhead).pop().expect("a segment");
     let end = damage::frame_ends(&std::fs::read(&file).unwrap()).last().expect("a frame");
     damage::cut(&file, end as u64);
-    let refused = export(&cluster.members[1]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("may have lost its end"), "{refused:?}");
-    assert!(export(&cluster.members[0]).status.success());
+    tear_unacknowledged_write(&cluster.members[2]);
+
+    let etcdutl = |arguments: &[&str]| {
+        command::run(command::new(ours("etcdutl")).args(arguments).current_dir(&*cluster.directory), b"")
+    };
+    let restore = |source| etcdutl(&["snapshot", "restore", source, "--data-dir=restored"]);
+    let export = |source| etcdutl(&["export", "--data-dir", source]);
+    let [whole, cut, torn] = [0, 1, 2].map(|number| cluster.members[number].data.to_str().unwrap());
+
+    for source in [cut, torn] {
+        for (refused, remedy) in [(restore(source), "etcdutl salvage"), (export(source), "etcdutl accept-loss")] {
+            assert!(!refused.status.success(), "{refused:?}");
+            assert!(String::from_utf8_lossy(&refused.stderr).contains(remedy), "{refused:?}");
+        }
+    }
+
+    assert!(etcdutl(&["salvage", cut, "--output=accepted.db", "--allow-loss"]).status.success());
+    assert!(restore(whole).status.success());
+    assert!(export(whole).status.success());
 }

@@ -32,6 +32,13 @@ pub fn progress_of_an_older_build() -> Vec<u8> {
     record([1, 1, 0])
 }
 
+/// The log ends cleanly, before the vote in its second record.
+fn with_lost_vote(history: History) -> Files {
+    let mut files = history.files();
+    files.insert(dirs::VOTE.to_owned(), record([HARD_STATE.term.0 + 1, 9]));
+    files
+}
+
 fn losses(disk: &SimDisk) -> Vec<Loss> {
     salvage(&[Source { name: "m".into(), disk: disk.shared(), is_set_aside: false }], &self::disk()).unwrap().losses
 }
@@ -93,13 +100,22 @@ fn a_vote_that_only_its_second_record_has_is_kept_and_proves_a_loss() {
 }
 
 #[test]
-fn a_vote_is_unknown_after_a_build_without_its_second_record_has_run() {
-    let mut files = cut(PLAIN);
-    files.insert(dirs::PROGRESS.to_owned(), progress_of_an_older_build());
+fn a_vote_is_unknown_if_a_build_without_its_second_record_may_have_run() {
+    for progress in [progress_of_an_older_build(), b"damaged".to_vec()] {
+        for mut files in [cut(PLAIN), with_lost_vote(PLAIN)] {
+            files.insert(dirs::PROGRESS.to_owned(), progress.clone());
 
-    let disk = disk_with(&files, 1);
-    assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
-    assert!(files.contains_key(dirs::VOTE) && !disk.exists(dirs::VOTE).unwrap());
+            let disk = disk_with(&files, 1);
+            assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
+            assert!(files.contains_key(dirs::VOTE) && !disk.exists(dirs::VOTE).unwrap());
+        }
+    }
+}
+
+#[test]
+fn a_salvage_reports_a_log_that_has_lost_its_vote() {
+    assert_eq!(losses(&disk_with(&PLAIN.files(), 1)), []);
+    assert_eq!(losses(&disk_with(&with_lost_vote(PLAIN), 1)), [Loss::EndOfLog("m".into())]);
 }
 
 #[test]
@@ -145,12 +161,10 @@ fn a_member_that_would_wait_is_exported_only_after_a_decision() {
     let beyond = Progress { applied: (Index(LAST + 1), TERM), is_only_voter: false, ..RECORD };
     assert_eq!(export(&disk_with(&PLAIN.files(), 1)), Ok(None));
 
-    let whole = PLAIN.files();
-    let mut without_vote = whole.clone();
-    without_vote.insert(dirs::VOTE.to_owned(), record([HARD_STATE.term.0 + 1, 9]));
-
     let both = |files: &Files| [disk_with(files, 1), disk_with(&flip_value(files, dirs::LOG, 20), 1)];
-    for disk in both(&cut(PLAIN)).into_iter().chain(both(&without_vote)).chain([with_record(&whole, beyond)]) {
+    for disk in
+        both(&cut(PLAIN)).into_iter().chain(both(&with_lost_vote(PLAIN))).chain([with_record(&PLAIN.files(), beyond)])
+    {
         assert!(export(&disk).unwrap_err().contains("may have lost its end"), "before a start");
         PLAIN.start(&disk, &options()).unwrap().unwrap();
         drop(open(&disk));
