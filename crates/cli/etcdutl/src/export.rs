@@ -33,9 +33,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     let (dir, wal_dir) = (PathBuf::from(DATA_DIR.value(matches)), optional_path(&WAL_DIR, matches));
     let mut summary = None;
     let exported = offline::export(&dir, wal_dir.as_deref(), lock_timeout(matches), &reporter(), |verified| {
-        let defects =
-            offline::Defects { damage: verified.damage.clone(), loss: verified.loss.clone(), needs_decision: false };
-        warn_of_defects(&dir, &defects);
+        warn_of_defects(&dir, &offline::Defects { damage: verified.damage.clone(), loss: verified.loss.clone() });
         if verified.v2_nodes > 0 {
             out::warning(&format!(
                 "etcd will not serve the keys and directories of API version 2 ({}) through that API. They remain as \

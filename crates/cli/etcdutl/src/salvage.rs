@@ -30,7 +30,7 @@ pub const COMMAND: CommandSpec = CommandSpec {
 };
 
 /// Warns if another command has read a data directory despite damage, a rollback or a lost end.
-pub fn warn_of_defects(dir: &Path, offline::Defects { damage, loss, .. }: &offline::Defects) {
+pub fn warn_of_defects(dir: &Path, offline::Defects { damage, loss }: &offline::Defects) {
     if offline::Location::of(dir).is_rolled_back() {
         let dir = dir.display();
         out::warning(&format!(

@@ -187,10 +187,15 @@ pub fn try_open(
     tail.before_resume(disk)?;
     let (mut log, mut recovered) = Log::resume(disk, dirs::LOG, unopened, log_segment_bytes)?;
     progress::raise_commit(disk, &mut recovered)?;
+    let forces_doubt = is_forced && !is_only_voter && tail::is_in_doubt(disk)?;
     let doubt = tail.after_resume(disk, &mut log)?;
 
-    let is_cut = is_only_voter && tail.is_cut(&log)?;
-    let mut possible_loss = is_cut.then(|| format!("{} was cut after index {}", dirs::LOG, recovered.end().0));
+    let (last, _) = recovered.end();
+    let mut possible_loss = if (is_only_voter || is_forced) && tail.is_cut(&log)? {
+        Some(format!("{} was cut after index {last}", dirs::LOG))
+    } else {
+        forces_doubt.then(|| format!("{} may have lost entries after index {last}", dirs::LOG))
+    };
 
     if is_blank(&recovered)
         && let Start::New(changes) = start

@@ -24,7 +24,7 @@ pub fn accept_loss(dir: &Path) -> Result<(), Error> {
     let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
     let _owner = AsOwner::of_member(dir, &[], None);
     if !tail::accept_loss(&disk)? {
-        let remedy = "`etcdctl doctor` names the members that do";
+        let remedy = "`etcdctl doctor` names the members that do. If it has crashed, start it first";
         return Err(Error::Refused(format!("the member in {shown} does not wait for other voters: {remedy}")));
     }
     Ok(())

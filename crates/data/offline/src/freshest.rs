@@ -14,7 +14,7 @@ use store::revision::FIRST_REVISION;
 use store::snapshot;
 
 use crate::identity::Identity;
-use crate::location::{Defects, Location, LockTimeout, open_image, read_logs};
+use crate::location::{Defects, Location, LockTimeout, Logs, open_image, read_logs};
 use crate::{Error, histories};
 
 /// The log position and state of a data directory.
@@ -94,7 +94,7 @@ fn inspect(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHis
 fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHistory), Error> {
     match Location::of(dir) {
         Location::Member(root) => {
-            let (locked, recovered, defects) = read_logs(&root, lock_timeout)?;
+            let Logs { locked, recovered, defects, .. } = read_logs(&root, lock_timeout)?;
             let view = locked.store.view();
 
             let (last_index, last_term) =

@@ -177,15 +177,22 @@ pub struct Defects {
     pub damage: Option<String>,
     /// A description of the evidence that the logs have lost their end.
     pub loss: Option<String>,
-    /// See [`tail::needs_decision`].
-    pub needs_decision: bool,
+}
+
+/// Both logs of a data directory.
+pub(crate) struct Logs {
+    pub(crate) locked: Locked,
+    pub(crate) recovered: Recovered,
+    pub(crate) defects: Defects,
+    /// See [`tail::needs_decision`]. The defects then have a loss.
+    pub(crate) needs_decision: bool,
 }
 
 /// Opens both logs without modifying any file. Damage is repaired in memory if possible.
 ///
 /// The write-ahead log may be a symlink, which copies of the data directory share. It is then locked separately, to
 /// detect a running member.
-pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked, Recovered, Defects), Error> {
+pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<Logs, Error> {
     let (disk, _locks) = lock_store(dir, lock_timeout)?;
     let log = dir.join(dirs::LOG);
     let _lock = match std::fs::read_link(&log) {
@@ -215,10 +222,10 @@ pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked
         let needs_decision = tail::needs_decision(&disk, &store, &recovered, would_doubt)?;
         let loss = tail::possible_loss(&disk, &recovered)?;
         let loss = loss.or(needs_decision.then(|| "its log may have lost its end".to_owned()));
-        Ok((store, recovered, Defects { damage, loss, needs_decision }))
+        let locked = Locked { store, _owner: None, _locks };
+        Ok(Logs { locked, recovered, defects: Defects { damage, loss }, needs_decision })
     });
-    let (store, recovered, defects) = examined.map_err(|fault| Error::of_member(dir, fault))?;
-    Ok((Locked { store, _owner: None, _locks }, recovered, defects))
+    examined.map_err(|fault| Error::of_member(dir, fault))
 }
 
 /// Locks a data directory.

@@ -20,7 +20,8 @@ pub fn check_mounted(directory: &Path) -> io::Result<()> {
     let above = expected.iter().filter(|point| point.file_name().is_some_and(is_parent));
     match above.map(|point| resolve(point)).find(|point| path.starts_with(point) && !mounted.starts_with(point)) {
         Some(point) => Err(io::Error::other(format!(
-            "{} is not mounted; mount it, or remove its line in /etc/fstab or its mount unit",
+            "{} is not mounted; mount it. If that file system is lost or no longer used, remove its line in /etc/fstab \
+             or its mount unit in /etc/systemd/system",
             point.display()
         ))),
         None => Ok(()),

@@ -102,6 +102,10 @@ pub fn restore_without(flags: &Restore, removed_users: &[(String, String)]) -> R
     let bump = bump.map_err(|_| Error::Refused(format!("--bump-revision={} is too large", flags.bump_revision)))?;
     check_free(data_dir)?;
     let wal_dir = wal_dir(flags)?;
+    for dir in [data_dir.join(MEMBER)].iter().chain(&wal_dir) {
+        crate::check_mounted(dir)
+            .map_err(|error| Error::Refused(format!("cannot write {}: {error}", dir.display())))?;
+    }
     let explain = |error| foreign::explain(&flags.snapshot, error);
     let mut source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.lock_timeout).map_err(explain)?;
 

@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::OsDisk;
-use member::boot::dirs;
-use member::migration;
+use member::boot::rollback;
+use member::{Fault, migration};
 use store::snapshot::{self, WriteError};
 use store::{Entry, EntryKind, Settings, Store, View};
 
 use crate::Error;
 use crate::file::Backup;
-use crate::location::{Defects, Location, LockTimeout, Locked, open_image, read_logs};
+use crate::location::{Defects, Location, LockTimeout, Locked, Logs, open_image, read_logs};
 
 /// Temporary files in the staging directory.
 const IMAGE: &str = "db";
@@ -70,7 +70,7 @@ impl Source {
     }
 
     fn of_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Source, Error> {
-        let (locked, mut recovered, defects) = read_logs(dir, lock_timeout)?;
+        let Logs { locked, mut recovered, defects, needs_decision } = read_logs(dir, lock_timeout)?;
         let (applied, _) = locked.store.applied();
         let (base, _) = recovered.base;
         if base > applied && !dir.join(member::boot::snapshot_path(base)).exists() {
@@ -83,10 +83,14 @@ impl Source {
                 dir.display()
             )));
         }
-        let is_rolled_back = dir.join(dirs::ROLLED_BACK).exists();
-        if defects.needs_decision || is_rolled_back {
-            let cause = defects.loss.as_deref().unwrap_or("it was rolled back");
-            let what = format!("{} may lack acknowledged writes: {cause}", dir.display());
+        let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
+        let loss = match rollback::check(&disk, &recovered) {
+            Ok(()) => defects.loss.as_deref().filter(|_| needs_decision),
+            Err(Fault::RolledBack { .. }) => Some("it was rolled back"),
+            Err(fault) => return Err(fault.into()),
+        };
+        if let Some(loss) = loss {
+            let what = format!("{} may lack acknowledged writes: {loss}", dir.display());
             return Err(Error::NeedsSalvage { what, dir: crate::advice::argument(dir) });
         }
 

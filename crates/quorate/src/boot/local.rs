@@ -5,8 +5,10 @@ use super::tuning::store_settings;
 use super::{data_dir, import, v2_keys, wal_dir, wal_path};
 use crate::StartError;
 use config::{ClusterState, Config, Discovery};
+use member::boot::dirs;
 use member::ids::MemberId;
 use member::log::Identity;
+use member::migration;
 use member::start::LocalState;
 use std::path::Path;
 
@@ -68,16 +70,17 @@ pub fn check_directory(config: &Config) -> Result<(), StartError> {
 /// Refuses an empty directory whose volume is not mounted. The member would count as lost, and its peers would stop
 /// waiting for the writes on that volume. A member that has its data there keeps starting.
 fn refuse_missing_mount(config: &Config) -> Result<(), StartError> {
-    let check = |flag: &str, dir: &Path| {
+    let check = |flag: &str, dir: &Path, part: &str| {
         let refusal = |error| refused(config, format!("cannot use {flag} {}: {error}", dir.display()));
-        offline::check_mounted(dir).map_err(refusal)
+        offline::check_mounted(&dir.join(part)).map_err(refusal)
     };
 
-    if !config.data_dir.join("member").exists() {
-        check("--data-dir", &config.data_dir)?;
+    let data_dir = &config.data_dir;
+    if !wal_dir::holds_files(&data_dir.join(dirs::STORE)) && !data_dir.join(migration::DATABASE).is_file() {
+        check("--data-dir", data_dir, dirs::STORE)?;
     }
     match wal_path::dir(config) {
-        Some(dir) if !wal_dir::has_log(config) && !offline::has_etcd_log(&dir) => check("--wal-dir", &dir),
+        Some(dir) if !wal_dir::has_log(config) && !offline::has_etcd_log(&dir) => check("--wal-dir", &dir, "log"),
         _ => Ok(()),
     }
 }

@@ -161,7 +161,8 @@ fn files(dir: &Path) -> impl Iterator<Item = PathBuf> {
     stray::entries(dir).filter(|path| path.is_file() && !links::is_record(path))
 }
 
-fn holds_files(dir: &Path) -> bool {
+/// Whether a directory has a file of a log.
+pub fn holds_files(dir: &Path) -> bool {
     files(dir).next().is_some()
 }
 

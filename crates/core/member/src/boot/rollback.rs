@@ -36,7 +36,10 @@ pub fn clear(disk: &dyn Disk) -> Result<(), Fault> {
 
 /// Refuses a marked log, unless it has the entries again: the current files were put back, or a build that ignores the
 /// marker has caught up.
-pub(crate) fn check(disk: &dyn Disk, log: &Recovered) -> Result<(), Fault> {
+///
+/// # Errors
+/// [`Fault::RolledBack`] for such a log, or if a disk operation fails.
+pub fn check(disk: &dyn Disk, log: &Recovered) -> Result<(), Fault> {
     if !is_marked(disk)? {
         return Ok(());
     }

@@ -49,6 +49,8 @@ pub(super) struct Tail {
     is_flush: bool,
     is_only_voter: bool,
     vote: VoteRecord,
+    /// Whether a lost vote may be later than that record. This outlasts restarts during a doubt.
+    is_vote_outdated: bool,
     /// An applied entry that the log lacks.
     missing: Option<(Index, Term)>,
     /// A description of that loss.
@@ -71,8 +73,8 @@ impl Tail {
             term: recovered.hard_state.term.max(recovered.end().1),
             is_flush: stop.is_none() && log.is_flush(),
             is_only_voter: is_only_voter || is_forced,
-            // A record that is ahead proves the loss even then, but the lost vote may be later still.
-            vote: if is_vote_outdated(disk)? { VoteRecord::Unknown } else { log.vote },
+            vote: log.vote,
+            is_vote_outdated: is_vote_outdated(disk)?,
             missing: record.map(|record| record.applied),
             loss,
         })
@@ -100,12 +102,7 @@ impl Tail {
         match self.vote {
             // A record of what is left of the log would make the next start trust it. Such a member appends nothing until
             // it knows its term again.
-            VoteRecord::Unknown if is_in_doubt => {
-                files::remove(disk, VOTE)?;
-                if waited_and_term(disk).1.is_some() {
-                    mark(disk)?;
-                }
-            }
+            VoteRecord::Unknown if is_in_doubt => files::remove(disk, VOTE)?,
             VoteRecord::Unknown => log.record_vote()?,
             VoteRecord::Ahead => log.repeat_hard_state()?,
             VoteRecord::Equal => {}
@@ -115,7 +112,11 @@ impl Tail {
             return Ok(None);
         }
 
-        let lacks_vote = self.vote == VoteRecord::Unknown;
+        let lacks_vote = self.vote == VoteRecord::Unknown || self.is_vote_outdated;
+        if lacks_vote && waited_and_term(disk).1.is_some() {
+            mark(disk)?;
+        }
+
         let (waited, term) = waited_and_term(disk);
         if term.is_none() && !lacks_vote {
             // Without it, the next start doubts its own term, which may be later and is just as safe.

@@ -30,6 +30,24 @@ async fn an_empty_directory_without_its_mount_is_refused() {
 }
 
 #[tokio::test]
+async fn a_start_and_a_restore_need_a_volume_inside_the_data_directory() {
+    testkit::tier::require("privileged");
+    let mut cluster = Cluster::plan("unmounted-inside", 2, &[]);
+    let restore = &mut cluster.members[1];
+    restore.program = testkit::ours("etcdutl");
+    restore.arguments = ["snapshot", "restore", "backup.db", "--data-dir"].map(str::to_owned).to_vec();
+    restore.arguments.push(restore.data.display().to_string());
+
+    for member in &mut cluster.members {
+        let point = member.data.join("member").display().to_string();
+        expect_mount(member, &point);
+        member.start();
+        let stopped = member.ended().await;
+        assert!(stopped.log.contains(&format!("{point} is not mounted")), "{}", stopped.log);
+    }
+}
+
+#[tokio::test]
 async fn a_member_with_data_starts_despite_an_outdated_table() {
     testkit::tier::require("privileged");
     let mut cluster = Cluster::start("unmounted-data", 1, &[]).await;

@@ -102,14 +102,25 @@ fn a_vote_that_only_its_second_record_has_is_kept_and_proves_a_loss() {
 #[test]
 fn a_vote_is_unknown_if_a_build_without_its_second_record_may_have_run() {
     for progress in [progress_of_an_older_build(), b"damaged".to_vec()] {
-        for mut files in [cut(PLAIN), with_lost_vote(PLAIN)] {
+        for (mut files, term) in [(cut(PLAIN), Term(0)), (with_lost_vote(PLAIN), HARD_STATE.term.next())] {
             files.insert(dirs::PROGRESS.to_owned(), progress.clone());
-
             let disk = disk_with(&files, 1);
-            assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting);
-            assert!(files.contains_key(dirs::VOTE) && !disk.exists(dirs::VOTE).unwrap());
+
+            for _start in 0..2 {
+                let status = open(&disk).core.status();
+                assert_eq!(status.doubt, Doubt::Waiting);
+                assert!(status.term >= term, "the recorded vote still counts");
+                assert_eq!(read(&disk, "member")[dirs::TAIL_IN_DOUBT], b"", "the term in doubt is unknown");
+            }
         }
     }
+}
+
+#[test]
+fn a_forced_start_reports_the_doubt_that_it_ends() {
+    let loss = |files| try_open(&disk_with(&files, 1), Start::ForceNewCluster).unwrap().possible_loss;
+    assert_eq!(loss(PLAIN.files()), None);
+    assert_eq!(loss(cut(PLAIN)).unwrap(), "member/log may have lost entries after index 49");
 }
 
 #[test]
