@@ -50,28 +50,35 @@ fn log_loss(waiter: &Waiter, loss: Loss) {
     LOGGED.call_once(|| log::line("warn", message, &[("key", &String::from_utf8_lossy(waiter.key()))]));
 }
 
-/// Leaves the queue, unless the lease is lost. The timeout is the TTL, after which the key expires anyway. A signal
-/// shortens the timeout, and a second signal cancels the attempt.
+/// Leaves the queue. Fails if the key was lost before, because another client may have had its turn meanwhile.
 pub async fn leave(waiter: Waiter, signals: &mut Signals) -> Result<()> {
-    if waiter.session().is_lost() {
+    let loss = if waiter.session().is_lost() {
+        Loss::Session
+    } else if release_in_time(&waiter, signals).await? {
         return Ok(());
-    }
+    } else {
+        Loss::Key
+    };
+
+    log_loss(&waiter, loss);
+    Err(Failure::new(Exit::Error, "the lock or leadership was lost before its release; another client may have had it"))
+}
+
+/// The timeout is the TTL, after which the key expires anyway. A signal shortens the timeout, and a second signal cancels
+/// the attempt.
+async fn release_in_time(waiter: &Waiter, signals: &mut Signals) -> Result<bool> {
     waiter.session().stop_renewing();
     let ttl = waiter.session().ttl();
+
     // A signal that arrives just as the program exits counts as the first one.
     if !signals.received {
         tokio::select! {
             biased;
-            released = release(&waiter, ttl) => {
-                if !released? {
-                    log_loss(&waiter, Loss::Key);
-                }
-                return Ok(());
-            }
+            released = release(waiter, ttl) => return released,
             () = signals.next() => {}
         }
     }
-    signals.or(release(&waiter, ttl.min(LEAVE_AFTER_SIGNAL))).await.map(drop)
+    signals.or(release(waiter, ttl.min(LEAVE_AFTER_SIGNAL))).await
 }
 
 /// Unlike [`Waiter::leave`], this reports the first error. Returns whether the key still existed.
