@@ -1,8 +1,10 @@
 // The command that undoes an upload covers all of its keys, and few others.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { undoCommand } from "../src/files/undo.js";
+import { shellWord } from "../src/lib/bytes.js";
 
 /** The arguments of each command for new keys. @param {Bytes[]} keys */
 function argumentsFor(...keys) {
@@ -19,5 +21,13 @@ test("many commands are replaced by one", () => {
 });
 
 test("an argument is quoted for the shell, and ends before a zero byte", () => {
-  assert.equal(argumentsFor("/a/b c\0d"), "--prefix $'/a/b\\x20c'");
+  assert.equal(argumentsFor("/a/b c\0d"), "--prefix '/a/b c'");
+});
+
+test("a shell reads the same bytes", () => {
+  const words = ["a\n'$(echo ran) #", "-\t%s\\c", "\xff\n\n", "\n", "it's", ""];
+  for (const shell of ["sh", "bash"]) {
+    const output = execFileSync(shell, ["-c", `printf '%s\\0' ${words.map(shellWord).join(" ")}`], { encoding: "latin1" });
+    assert.deepEqual(output.split("\0"), [...words, ""]);
+  }
 });

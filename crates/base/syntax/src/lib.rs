@@ -11,7 +11,7 @@ pub mod url;
 pub mod version;
 
 pub use error::ParseError;
-pub use shell::shell_word;
+pub use shell::{shell_bytes, shell_operand, shell_path, shell_word};
 pub use url::Url;
 pub use version::Version;
 

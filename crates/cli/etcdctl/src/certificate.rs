@@ -7,7 +7,7 @@ use cmdline::fail::Failure;
 use cmdline::log;
 use jiff::Timestamp;
 use quorate_client::Trouble;
-use syntax::shell_word;
+use syntax::shell_path;
 use tls::CertificateProblem;
 
 use crate::folder;
@@ -35,7 +35,7 @@ fn wrong_date(pair: &tls::Pair) -> Option<String> {
 fn renewal(file: &Path) -> String {
     match folder::of(file) {
         Some(path) if folder::is_admin(&path) => {
-            let path = shell_word(&path.to_string_lossy());
+            let path = shell_path(&path);
             format!("Renew it with `etcdutl cluster renew --admin {path} {path}`")
         }
         Some(_) => "Ask the operator to run `etcdutl cluster renew FOLDER`, and to give you the new files".to_owned(),

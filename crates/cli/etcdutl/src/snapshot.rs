@@ -123,7 +123,7 @@ fn restore_with(
     };
     let bump_revision = bump_revision(matches)?;
     if archive::is_location(snapshot) {
-        let location = syntax::shell_word(&snapshot.to_string_lossy());
+        let location = syntax::shell_path(snapshot);
         let text = format!("this is an archive: first run `etcdutl archive restore {location} --output FILE`");
         return Err(Failure::new(Exit::Error, text));
     }

@@ -14,7 +14,7 @@ use crate::stray::{entries, has_etcd_log};
 
 /// A path as a word for a shell. It is absolute, because the reader may have another working directory.
 pub fn argument(path: &Path) -> String {
-    syntax::shell_word(&std::path::absolute(path).as_deref().unwrap_or(path).to_string_lossy())
+    syntax::shell_path(std::path::absolute(path).as_deref().unwrap_or(path))
 }
 
 /// `PATH.EXTENSION` or `PATH.N.EXTENSION` as a word for a shell, whichever is the first that does not exist.

@@ -15,13 +15,14 @@ use cmdline::spec::{CommandSpec, arguments};
 use past::{Change, WriteError, Writer};
 use proto::mvccpb::KeyValue;
 use serde_json::json;
+use syntax::shell_operand;
 use tokio::process::Command;
 use tokio::signal::unix::SignalKind;
 
 use super::diff::is_json;
 use crate::advice;
 use crate::global::Session;
-use crate::print::keys::{argument, base64, name};
+use crate::print::keys::{base64, name};
 
 const FILE_MODE: u32 = 0o600;
 /// Editors put their backups beside the file, with modes of their own.
@@ -94,7 +95,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             let revert = advice::command("etcdctl revert");
             out::warning(&format!(
                 "the value was valid JSON, and is not any more. `{revert} {}` undoes the edit",
-                argument(&key)
+                shell_operand(&key)
             ));
         }
         return report(&key, true, is_json);
@@ -113,7 +114,7 @@ fn editor() -> Result<OsString> {
 
 async fn read(session: &Session, key: &[u8]) -> Result<KeyValue> {
     if let Some(node) = v2keys::Path::of_key(key) {
-        let set = format!("{} set {} VALUE", advice::version_2(), argument(node.text()));
+        let set = format!("{} set {} VALUE", advice::version_2(), shell_operand(node.text()));
         let text = format!("the key holds a node of API version 2, which an edit would damage. Use `{set}`");
         return Err(Failure::new(Exit::Error, text));
     }

@@ -10,9 +10,9 @@ use cmdline::out;
 use cmdline::progress::Progress;
 use past::{Keys, Scope, Warning};
 use syntax::go;
+use syntax::shell_operand;
 
 use crate::global::Session;
-use crate::print::keys::argument;
 
 pub const TIME: Flag = Flag::text("time", "", "With --archive: the time to return to, in place of --rev");
 pub const READ_REV: Flag = Flag::int("rev", "The revision to read (default: the newest one)");
@@ -119,5 +119,5 @@ pub fn history_command(key: &[u8], scope: Scope) -> String {
         Scope::Key => "etcdctl history",
         Scope::Prefix => "etcdctl history --prefix",
     });
-    format!("`{command}{} {}`", archive_flags::recorded(), argument(key))
+    format!("`{command}{} {}`", archive_flags::recorded(), shell_operand(key))
 }

@@ -11,9 +11,10 @@ use past::Change;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::KeyValue;
 use quorate_client::{Client, Code};
+use syntax::shell_operand;
 use v2keys::{Path, Record};
 
-use crate::print::keys::{argument, name};
+use crate::print::keys::name;
 
 /// Keeps ended TTLs out of changes in the order of their keys, and returns the number of affected nodes. Such a TTL
 /// would delete the node at once, with all nodes below it.
@@ -79,7 +80,7 @@ async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<S
         match found.map(|found| found.kvs.first().map(is_dir)) {
             Some(None) => continue,
             Some(Some(false)) => {
-                let (file, word) = (name(path.text()), argument(path.text()));
+                let (file, word) = (name(path.text()), shell_operand(path.text()));
                 remedy = format!("{file} is a key. To replace it, run `{etcdctl} rm {word}`, then");
             }
             _ if path != *directory => {}
@@ -92,7 +93,7 @@ async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<S
         "the v2 directory {} {state}. Without it, the written nodes are not listed. {remedy} \
          `{etcdctl} mkdir {}`",
         name(directory.text()),
-        argument(directory.text()),
+        shell_operand(directory.text()),
     )))
 }
 

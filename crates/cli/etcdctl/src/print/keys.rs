@@ -28,15 +28,6 @@ pub fn name(key: &[u8]) -> String {
     escape_controls(key, &[])
 }
 
-/// A key or a path as the last argument of an advised command line. Control characters need the syntax of bash.
-pub fn argument(key: &[u8]) -> String {
-    let word = match name(key) {
-        word if word.as_bytes() == key => syntax::shell_word(&word),
-        _ => format!("$'{}'", key.escape_ascii()),
-    };
-    if key.starts_with(b"-") { format!("-- {word}") } else { word }
-}
-
 /// Bytes in JSON.
 pub fn base64(bytes: &[u8]) -> String {
     BASE64_STANDARD.encode(bytes)

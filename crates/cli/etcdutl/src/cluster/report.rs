@@ -11,7 +11,7 @@ use provision::{
     Access, AddedClient, AddedMember, Admin, Changes, Choices, Error, Existing, Host, Layout, Renewal, Renewed,
     Rotation, Step, VARIABLES_FILE, Warning,
 };
-use syntax::shell_word;
+use syntax::shell_path;
 
 /// `identity` is the new file with the key of the archive.
 pub fn init(
@@ -178,7 +178,7 @@ pub fn added_client(
         "The user {user} {allowed}\nGive the folder {} to the application: ca.pem, {files} and the \
          endpoints. For etcdctl:\n\n     . {}\n\nThe certificate expires at {expiry}. {renewal}",
         folder.display(),
-        word(&folder.join("env")),
+        shell_path(&folder.join("env")),
     ))
 }
 
@@ -284,11 +284,11 @@ fn directory(admin: &Admin) -> &Path {
 }
 
 fn apply(directory: &Path) -> String {
-    format!("     etcdutl cluster apply {}", word(directory))
+    format!("     etcdutl cluster apply {}", shell_path(directory))
 }
 
 fn check(admin: &Path) -> String {
-    format!("Check the cluster:\n\n     . {}\n     etcdctl doctor --production", word(&admin.join("env")))
+    format!("Check the cluster:\n\n     . {}\n     etcdctl doctor --production", shell_path(&admin.join("env")))
 }
 
 /// The steps that start members from their `folders`, which are in `directory`.
@@ -297,17 +297,12 @@ fn start(directory: &Path, hosts: &[Host], folders: &[PathBuf]) -> String {
         return format!("Install and start the members, over ssh:\n\n{}", apply(directory));
     }
 
-    let start = |folder: &PathBuf| format!("     etcd --config-file {}\n", word(&folder.join("etcd.yaml")));
+    let start = |folder: &PathBuf| format!("     etcd --config-file {}\n", shell_path(&folder.join("etcd.yaml")));
     format!(
         "Start each member:\n\n{}\n{}",
         folders.iter().map(start).collect::<String>(),
         check(&directory.join("admin"))
     )
-}
-
-/// A path for a printed command.
-fn word(path: &Path) -> String {
-    shell_word(&path.to_string_lossy())
 }
 
 /// A time for a message.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proto::quoratepb::finding::Severity::{Critical, Note, Warning};
 use proto::quoratepb::{ClientCertificate, Finding, Identities, MemberSurvey, Observation};
-use syntax::shell_word;
+use syntax::{shell_operand, shell_word};
 
 use super::cluster::{Cluster, finding};
 use super::machines::{CERTIFICATE_CRITICAL_SECONDS, CERTIFICATE_WARNING_SECONDS};
@@ -132,8 +132,10 @@ pub(super) fn unrevoked_hosts(cluster: &Cluster<'_>) -> Vec<Finding> {
         }
     }
     let of = |name: String| {
-        let (summary, command) =
-            (format!("the host {name} is not revoked"), format!("etcdutl cluster remove-member {}", shell_word(&name)));
+        let (summary, command) = (
+            format!("the host {name} is not revoked"),
+            format!("etcdutl cluster remove-member {}", shell_operand(name.as_bytes())),
+        );
         let evidence = "it has no member, but its files still give access to all keys at the peer ports".to_owned();
         finding("unrevoked-host", Warning, summary, evidence, ("Unless it is about to join again, run", &command))
     };

@@ -1,7 +1,7 @@
 //! How a cluster was set up, and the commands that follow from that.
 
 use proto::quoratepb::{Finding, MemberSurvey};
-use syntax::shell_word;
+use syntax::{shell_operand, shell_word};
 
 /// The command that shows the log of a member.
 pub(super) const READ_LOG: &str = "journalctl -u etcd -n 50";
@@ -83,7 +83,14 @@ impl<'a> Kind<'a> {
             (Kind::Chart(namespace), READ_LOG) => {
                 let subject = members.iter().find(|member| finding.summary.split(' ').any(|word| word == member.name));
                 let pod = subject.or(members.first()).map_or("POD", |member| &member.name);
-                ("", format!("kubectl logs --namespace {} --tail 50 {}", shell_word(namespace), shell_word(pod)))
+                (
+                    "",
+                    format!(
+                        "kubectl logs --namespace {} --tail 50 {}",
+                        shell_word(namespace),
+                        shell_operand(pod.as_bytes())
+                    ),
+                )
             }
             _ => return finding,
         };

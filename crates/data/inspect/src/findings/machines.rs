@@ -10,7 +10,7 @@ use super::cluster::{Cluster, Period, STATUS, finding};
 use crate::histogram::{quantile, since};
 use crate::rates::readings;
 use crate::words::{count, duration, list};
-use syntax::shell_word;
+use syntax::{shell_operand, shell_path};
 
 /// A disk is slow if it meets one of these: the minimum number of syncs, a share of them, and the seconds that they
 /// exceed. The seconds are bounds of buckets.
@@ -61,7 +61,8 @@ pub(super) fn round_trips(cluster: &Cluster<'_>) -> Vec<Finding> {
                 let advice = "Check the network and the load of both machines. For distant members, raise \
                               --heartbeat-interval and --election-timeout";
                 let url = to.peer_urls.first().and_then(|url| syntax::url::Url::parse(url).ok());
-                let command = format!("ping {}", url.map_or("HOST".to_owned(), |url| shell_word(url.host())));
+                let command =
+                    format!("ping {}", url.map_or("HOST".to_owned(), |url| shell_operand(url.host().as_bytes())));
                 let pair = (from.id.min(to.id), from.id.max(to.id));
                 slow.entry(pair).or_insert(finding("slow-link", Warning, summary, evidence, (advice, &command)));
             }
@@ -108,7 +109,11 @@ pub(super) fn certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
             _ => return None,
         };
         let evidence = format!("\"{}\" in {} {when}", certificate.subject, certificate.source);
-        let file = if certificate.source.contains("://") { "FILE".to_owned() } else { shell_word(&certificate.source) };
+        let file = if certificate.source.contains("://") {
+            "FILE".to_owned()
+        } else {
+            shell_path(certificate.source.as_ref())
+        };
         let command = format!("openssl x509 -noout -subject -enddate -in {file}");
         let is_generated = observation.identities.as_ref().is_some_and(|it| !it.host.is_empty() || it.has_shared_keys);
         let advice = match is_issued {

@@ -8,8 +8,9 @@ use bytes::Bytes;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
 use keyfile::{Entry, File, Incomplete};
+use syntax::shell_bytes;
 
-use crate::print::keys::{argument, name};
+use crate::print::keys::name;
 
 /// The name of the file that is standard input.
 pub const STANDARD_INPUT: &[u8] = b"-";
@@ -122,7 +123,7 @@ impl Input {
         }
 
         let remedy = match self.file.prefix.is_none() && !has_source_flag && covered.starts_with(prune) {
-            true => format!("If it has all keys that are to stay, add --source-prefix={}", argument(prune)),
+            true => format!("If it has all keys that are to stay, add --source-prefix={}", shell_bytes(prune)),
             false => "Give --prune that prefix or a longer one".to_owned(),
         };
         Err(format!("the file covers only the prefix \"{}\", not \"{}\". {remedy}", name(&covered), name(prune)))

@@ -5,10 +5,11 @@ use cmdline::out;
 use inspect::words::{count, grouped};
 use past::{Change, Writer};
 use serde_json::json;
+use syntax::shell_bytes;
 
 use super::plan::{Counts, Plan};
 use crate::cmd::confirm::{PREVIEW_MAX, not_shown};
-use crate::print::keys::{argument, base64, change_text, kind};
+use crate::print::keys::{base64, change_text, kind};
 
 /// Output is written in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
@@ -64,7 +65,7 @@ impl Preview {
         }
         if let Some((prefix, keys)) = &plan.unlisted {
             let keys = count(*keys, "key");
-            text += &format!("Kept: {keys} that the file lacks. --prune={} deletes such keys.\n", argument(prefix));
+            text += &format!("Kept: {keys} that the file lacks. --prune={} deletes such keys.\n", shell_bytes(prefix));
         }
         if !is_atomic {
             text += "These changes do not fit one transaction, so the load is not atomic. It can be repeated.\n";

@@ -7,10 +7,10 @@ use cmdline::fail::Result;
 use past::{Scope, Writer};
 use proto::etcdserverpb::RangeRequest;
 use quorate_client::{Client, Code};
+use syntax::shell_operand;
 
 use super::plan::Plan;
 use crate::advice;
-use crate::print::keys::argument;
 
 /// The commands that cover the changes of a plan.
 pub struct Undo {
@@ -71,7 +71,7 @@ impl Undo {
             let is_whole = group.scope == Scope::Key && length == group.shared.len();
             let prefix = if is_whole { "" } else { " --prefix" };
             let command = advice::command(&format!("etcdctl revert {revisions}{prefix}{delete_new}"));
-            format!("{command} {}", argument(&group.shared[..length]))
+            format!("{command} {}", shell_operand(&group.shared[..length]))
         };
         self.groups.iter().map(revert).collect::<Vec<_>>().join(" && ")
     }

@@ -23,12 +23,12 @@ impl Shell {
 
     async fn run(&self, script: &str) -> Ran {
         let Certificates { authority, good, .. } = &self.files;
-        let mut bash = command::new("/bin/bash");
-        bash.args(["-ec", script]).current_dir(&self.cluster.directory);
-        bash.env("PATH", ours("etcdctl").parent().expect("a directory"));
-        bash.env("ETCDCTL_ENDPOINTS", self.cluster.members[0].client_url()).env("ETCDCTL_USER", self.user);
-        bash.envs([("ETCDCTL_CACERT", authority), ("ETCDCTL_CERT", &good.certificate), ("ETCDCTL_KEY", &good.key)]);
-        run(bash).await
+        let mut shell = command::new("/bin/sh");
+        shell.args(["-ec", script]).current_dir(&self.cluster.directory);
+        shell.env("PATH", ours("etcdctl").parent().expect("a directory"));
+        shell.env("ETCDCTL_ENDPOINTS", self.cluster.members[0].client_url()).env("ETCDCTL_USER", self.user);
+        shell.envs([("ETCDCTL_CACERT", authority), ("ETCDCTL_CERT", &good.certificate), ("ETCDCTL_KEY", &good.key)]);
+        run(shell).await
     }
 
     /// Runs a line that prints `message`, and then the commands that it advises.
@@ -43,7 +43,7 @@ impl Shell {
 #[tokio::test]
 async fn a_refused_revision_leads_to_the_history() {
     let shell = Shell::start(&[]).await;
-    let (quoted, binary) = (r#"-- "-it's \$a""#, r"$'\xff\n\''");
+    let (quoted, binary) = (r#"-- "-it's \$a""#, r#""$(printf '\377\n\047$(exit 1) #')""#);
     shell.run(&format!("etcdctl put {quoted} 1; etcdctl put {binary} 2")).await.expect(0, &[]);
     for (line, message) in [
         (format!("etcdctl revert --rev 0 {quoted}"), "needs a revision"),
