@@ -4,7 +4,7 @@
 //! for SIGPIPE, like etcd's etcdctl. Any other write error, such as a full disk, fails the command; etcd's etcdctl
 //! exits with 0 and loses the output. Write errors on standard error are ignored.
 //!
-//! Names, URLs and error messages are untrusted text. On a terminal, their control characters are shown as escapes,
+//! Keys, values, names and errors are untrusted text. On a terminal, their control characters are shown as escapes,
 //! so that the terminal does not interpret them. Pipes and files receive the bytes unchanged.
 //!
 //! Scripts also run on terminals, where both streams are one. A format for programs therefore gets no decoration.
@@ -64,15 +64,14 @@ pub fn is_terminal() -> bool {
     std::io::stdout().is_terminal()
 }
 
-/// Writes text to standard output and flushes it.
+/// Writes to standard output and flushes it.
 pub fn write(bytes: &[u8]) -> Result<()> {
     // The escape of DEL is not valid JSON. Terminals ignore that character.
     let kept: &[char] = if is_for_program() { &['\n', '\t', '\x7f'] } else { &LAYOUT };
-    if is_terminal() { data(escape_controls(bytes, kept).as_bytes()) } else { data(bytes) }
+    if is_terminal() { unescaped(escape_controls(bytes, kept).as_bytes()) } else { unescaped(bytes) }
 }
 
-/// Writes keys, values or binary output to standard output and flushes it. Nothing is escaped.
-pub fn data(bytes: &[u8]) -> Result<()> {
+fn unescaped(bytes: &[u8]) -> Result<()> {
     let _no_progress = erase_progress();
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(bytes).and_then(|()| stdout.flush()) {

@@ -46,8 +46,6 @@ impl Style {
             Format::Protobuf => protobuf::bytes(answer)?,
             Format::Table => rows::table(answer)?.into_bytes(),
         };
-        let has_values =
-            matches!(answer, Answer::Get(_) | Answer::Put(_) | Answer::Delete(_) | Answer::Txn(_) | Answer::Watch(_));
-        if has_values || self.format == Format::Protobuf { out::data(&bytes) } else { out::write(&bytes) }
+        out::write(&bytes)
     }
 }

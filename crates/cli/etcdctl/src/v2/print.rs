@@ -32,7 +32,7 @@ pub fn reply(reply: &Reply, format: &str) -> Result<()> {
             return Ok(());
         }
     };
-    out::data(text.as_bytes())
+    out::write(text.as_bytes())
 }
 
 /// Nests a tree again, with the fields of Go's client.

@@ -39,7 +39,7 @@ impl Output {
 
     pub fn write(&mut self, text: &str) -> Result<()> {
         match self {
-            Output::Standard => out::data(text.as_bytes()),
+            Output::Standard => out::write(text.as_bytes()),
             Output::File { temporary, target } => {
                 temporary.as_file_mut().write_all(text.as_bytes()).map_err(|error| failed(target, error))
             }

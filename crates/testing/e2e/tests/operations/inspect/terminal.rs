@@ -69,3 +69,20 @@ async fn a_wide_table_fits_the_terminal() {
     terminal.wait_for(&["│ IS LEADER ", "┘"]);
     assert!(terminal.output().lines().all(|line| line.chars().count() <= 60), "{}", terminal.output());
 }
+
+#[tokio::test]
+async fn a_value_controls_no_terminal_and_reaches_a_pipe_unchanged() {
+    let cluster = start("terminal-values", vec![our_program()], &[]).await;
+    let member = &cluster.members[0];
+    put(&cluster.client(), "k\x1b[2J", "\x1b]0;title\x07\u{9b}\nend").await;
+
+    for line in ["get k --prefix", "watch k --prefix --rev 1", "get k --prefix -w protobuf", "dump k -w json"] {
+        let mut terminal = Terminal::run(&mut command(member, &format!("{line} {PATIENT}")), 200);
+        terminal.wait_for(&["end"]);
+        let output = terminal.output();
+        assert!(["\x1b]0;", "\x1b[2J", "\u{9b}"].iter().all(|it| !output.contains(it)), "{line}: {output:?}");
+    }
+
+    let piped = testkit::command::succeed(&mut command(member, &format!("get k --prefix {PATIENT}")), b"");
+    assert_eq!(piped, "k\x1b[2J\n\x1b]0;title\x07\u{9b}\nend\n");
+}
