@@ -36,7 +36,7 @@ impl fmt::Display for Retain {
         let Some(all) = self.period().map(|period| period.as_millis()) else {
             return out.write_str(if *self == Retain::Forever { "forever" } else { "unknown" });
         };
-        let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s")];
+        let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")];
         let (size, unit) = units.into_iter().find(|(size, _)| all.is_multiple_of(*size)).unwrap_or((1, "ms"));
         write!(out, "{}{unit}", all / size)
     }

@@ -26,6 +26,12 @@ pub fn with_months(text: &str) -> Option<String> {
     Some(format!("{before}mo{after}")).filter(|months| is_doubtful && span(months).is_some())
 }
 
+/// Like [`with_months`], for a period that often lasts months, such as a retention. There, `6m` is doubtful too.
+pub fn long_with_months(text: &str) -> Option<String> {
+    let number = text.trim().strip_suffix('m').filter(|number| number.trim().parse::<u32>().is_ok());
+    number.map(|number| format!("{number}mo")).or_else(|| with_months(text))
+}
+
 fn span(text: &str) -> Option<Span> {
     text.trim().to_lowercase().parse().ok()
 }
@@ -58,5 +64,13 @@ mod tests {
         for text in ["1m", "1H30M", "1MO", "5MS", "1 MIN", "1y6mo", "PT1M", "M", "7D"] {
             assert_eq!(with_months(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_long_period_must_spell_out_minutes() {
+        for (text, months) in [("1m", "1mo"), (" 18 m ", "18 mo"), ("1M", "1mo")] {
+            assert_eq!(long_with_months(text).as_deref(), Some(months));
+        }
+        assert_eq!(["1min", "1h30m", "1mo", "m"].map(long_with_months), [const { None }; 4]);
     }
 }

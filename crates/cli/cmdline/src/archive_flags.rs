@@ -78,16 +78,16 @@ pub fn longest_retain(matches: &ArgMatches) -> Result<Option<Retain>> {
         return Ok(Some(Retain::Forever));
     }
 
-    let months = period::with_months(&text).and_then(|text| period::parse(&text));
+    let months = period::long_with_months(&text).and_then(|text| period::parse(&text));
     let invalid =
         || Failure::arguments(format!("--retain {text:?} is not a period: give one such as 12h, 7d, 6mo or forever"));
     Ok(Some(Retain::For(months.or_else(|| period::parse(&text)).ok_or_else(invalid)?)))
 }
 
-/// A message, if the period of a flag may mean minutes or months.
+/// A message, if the long period of a flag may mean minutes or months.
 pub fn ambiguity(flag: &Flag, matches: &ArgMatches) -> Option<String> {
     let text = flag.value(matches);
-    let months = period::with_months(&text)?;
+    let months = period::long_with_months(&text)?;
     let minutes = months.replacen("mo", "min", 1);
     Some(format!("--{} {text} is ambiguous: write {months} for months, or {minutes} for minutes", flag.name))
 }

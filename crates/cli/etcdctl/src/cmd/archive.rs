@@ -112,7 +112,9 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("--interval must be between 10ms and 1h"));
     }
     let snapshot_interval = period(&SNAPSHOT_INTERVAL, matches)?;
-    if let Some(text) = archive_flags::ambiguity(&SNAPSHOT_INTERVAL, matches) {
+    if period::with_months(&SNAPSHOT_INTERVAL.value(matches)).is_some()
+        && let Some(text) = archive_flags::ambiguity(&SNAPSHOT_INTERVAL, matches)
+    {
         log::line("warn", &format!("{text}. It counts as minutes"), &[]);
     }
 

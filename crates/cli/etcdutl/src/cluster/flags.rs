@@ -7,7 +7,6 @@ use clap::ArgMatches;
 use cmdline::archive_flags::refuse_ambiguity;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::{Flag, Kind};
-use cmdline::out;
 use cmdline::spec::arguments;
 use cmdline::text::utf8;
 use provision::Admin;
@@ -84,12 +83,7 @@ pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {
     let period = period::parse(&text).filter(|period| tls::ISSUED_LIFETIMES.contains(period));
     let invalid =
         || Failure::arguments(format!("--cert-lifetime {text:?} is not a period from 2s to 3650d, such as 90d"));
-    let period = period.ok_or_else(invalid)?;
-
-    if text.strip_suffix('m').is_some_and(|number| number.trim().parse::<u32>().is_ok()) {
-        out::warning(&format!("--cert-lifetime {text} means minutes. For months, write {text}o"));
-    }
-    Ok(Some(Duration::from_secs(period.as_secs())))
+    Ok(Some(Duration::from_secs(period.ok_or_else(invalid)?.as_secs())))
 }
 
 /// Like [`non_empty`], for a flag of which a user may expect several values to count.

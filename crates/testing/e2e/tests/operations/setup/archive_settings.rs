@@ -24,6 +24,7 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
 
     for (flags, text) in [
         ("--archive b --retain 1M", "ambiguous"),
+        ("--archive b --retain 1m", "ambiguous"),
         ("--cert-lifetime 6M", "ambiguous"),
         ("--retain 1y", "need --archive"),
         ("--archive b --archive c", "several times"),
@@ -34,18 +35,19 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
         setup.refused(&format!("etcdutl cluster init --output other {flags} m1=127.0.0.1"), text).await;
     }
     setup.refused("etcdutl cluster add-client app --prefix /a/ --prefix /b/", "grant-permission").await;
-    let output = setup.admin("etcdutl cluster add-client app --prefix /a/ --cert-lifetime 6m").await;
-    assert!(output.contains("For months, write 6mo"), "{output}");
+    setup.refused("etcdutl cluster add-client app --prefix /a/ --cert-lifetime 6m", "write 6mo for months").await;
 }
 
 #[tokio::test]
 async fn an_ambiguous_retention_still_archives_and_is_a_finding() {
-    let setup = start_with("settings-ambiguous", "--retain 1M").await;
-    expect_archived(&setup).await;
+    for period in ["1M", "1m"] {
+        let setup = start_with(&format!("settings-ambiguous-{period}"), &format!("--retain {period}")).await;
+        expect_archived(&setup).await;
 
-    assert!(setup.expect_finding("", "archiver-fails").await.contains("write 1mo for months"));
-    assert!(setup.admin("etcdutl archive prune backup").await.contains("30d"));
-    setup.refused("etcdutl archive prune backup --retain 1M --yes", "ambiguous").await;
+        assert!(setup.expect_finding("", "archiver-fails").await.contains("write 1mo for months"));
+        assert!(setup.admin("etcdutl archive prune backup").await.contains("30d"));
+        setup.refused(&format!("etcdutl archive prune backup --retain {period} --yes"), "ambiguous").await;
+    }
 }
 
 #[tokio::test]
