@@ -132,6 +132,6 @@ pub(super) fn is_from_another_site(head: &Parts) -> bool {
 }
 
 /// The response to a request of another site.
-pub(super) fn refusal() -> Response<Bytes> {
+fn refusal() -> Response<Bytes> {
     error(StatusCode::FORBIDDEN, "the request does not come from the console of this member")
 }

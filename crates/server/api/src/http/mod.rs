@@ -41,6 +41,8 @@ const OPENAPI: &str = "/openapi.json";
 const COMMON_NAME_IGNORED: &str =
     "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
+const OTHER_SITE: &str = "another website may use a client certificate only if --cors lists that site";
+
 /// Which paths a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Listener {
@@ -84,30 +86,32 @@ impl Site {
     /// Handles one request.
     pub async fn answer(&self, request: Request<HttpBody>) -> Response<HttpBody> {
         let (mut head, body) = request.into_parts();
+        let settings = self.handle.settings();
+        let origin = cors::allowed(&settings.cors, &head.headers);
+        let console = self.console.as_ref().filter(|_| console::owns(head.uri.path()));
+
+        // A browser sends its certificate even if another site causes the request. The console has its own check.
+        let is_listed = !settings.cors.is_empty() && origin.is_some();
+        if self.client.has_certificate && console.is_none() && !is_listed && console::is_from_another_site(&head) {
+            return self.refuse(error(StatusCode::FORBIDDEN, OTHER_SITE));
+        }
+
         if self.listener == Listener::Metrics {
             return match paths::cleaned(&head.uri) {
                 Some(clean) => redirect(&clean).map(full_body),
                 None => page(self.listener, &self.handle, &head).await.map(full_body),
             };
         }
-        let settings = self.handle.settings();
         if self.transport == Transport::Plain
             && let Some(refusal) = hosts::refuse(&settings.host_whitelist, &head)
         {
             return self.refuse(refusal);
         }
-        let origin = cors::allowed(&settings.cors, &head.headers);
-        if let Some(gateway) = &self.console {
-            if console::owns(head.uri.path()) {
-                let refuse = |refusal| self.refuse(refusal);
-                return Box::pin(console::answer(gateway, head, body, settings.max_request_bytes, refuse)).await;
-            }
-            // A certificate that was installed for the console would open every other path too.
-            let is_listed = !settings.cors.is_empty() && origin.is_some();
-            if self.client.has_certificate && !is_listed && console::is_from_another_site(&head) {
-                return self.refuse(console::refusal());
-            }
+        if let Some(gateway) = console {
+            let refuse = |refusal| self.refuse(refusal);
+            return Box::pin(console::answer(gateway, head, body, settings.max_request_bytes, refuse)).await;
         }
+
         paths::rewrite_beta(&mut head.uri);
         let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
         let common_name = self.client.common_name.as_deref().filter(|name| !name.is_empty());

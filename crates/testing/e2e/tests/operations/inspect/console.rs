@@ -85,3 +85,20 @@ async fn a_certificate_names_the_user_and_no_other_site_can_use_it() {
     assert_eq!(ask("POST", PUT, &[MARKER], OTHER).await.json()["message"], "etcdserver: permission denied");
     assert_eq!(ask("POST", "/v3/kv/put", &[], OWN).await.status, 400, "etcd's gateway still ignores the name");
 }
+
+#[tokio::test]
+async fn another_site_cannot_use_a_certificate_at_a_member_without_the_console() {
+    for (flags, listed) in [(&[][..], 403), (&["--cors=https://listed"], 200)] {
+        let (cluster, files) = super::operator::secured("site-tls", vec![our_program()], flags).await;
+        let tls = client_tls(&files.authority, &files.good);
+        let connector = Connector::new(&cluster.members[0].client_url(), Some(&tls), TIMEOUT).expect("valid files");
+        let status = async |method, path, origin| {
+            let stream = connector.connect().await.expect("a connection");
+            http1::send(stream, request(method, path, &[("origin", origin)], OWN)).await.expect("a response").status
+        };
+
+        assert_eq!(status("POST", "/v3/kv/put", "https://other").await, 403);
+        assert_eq!(status("GET", "/version", "https://other").await, 403);
+        assert_eq!(status("GET", "/version", "https://listed").await, listed);
+    }
+}
