@@ -5,6 +5,7 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod bearer;
 mod error;
 mod failures;
 pub mod jwt;
@@ -19,6 +20,7 @@ mod settings;
 mod simple;
 mod tokens;
 
+pub use bearer::Bearer;
 pub use error::Error;
 pub use password_hash::PASSWORD_BYTES_MAX;
 pub use passwords::Passwords;

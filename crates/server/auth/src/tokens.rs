@@ -8,6 +8,7 @@ use fair::{Backlog, Flow};
 use store::Index;
 use store::auth::{AuthChange, Caller};
 
+use super::bearer::{Bearer, stamp};
 use super::jwt::Jwt;
 use super::local::{self, LocalTokens};
 use super::{Error, Settings, TokenKind, simple};
@@ -64,16 +65,20 @@ impl Tokens {
         }
     }
 
-    /// The token for the login that was applied as entry `index`.
+    /// The token for the login that was applied as entry `index`, and has matched `password_hash`.
     ///
     /// # Errors
     /// If this member cannot issue tokens.
-    pub async fn issue(&self, user: &str, prefix: &str, index: Index, auth_revision: u64) -> Result<String, Error> {
+    pub async fn issue(
+        &self,
+        caller: Caller,
+        password_hash: &[u8],
+        prefix: &str,
+        index: Index,
+    ) -> Result<String, Error> {
         match &self.provider {
             Provider::Simple { .. } => Ok(simple::format(prefix, index)),
-            Provider::Jwt(jwt) => {
-                jwt.issue(Caller { user: user.to_owned(), revision: auth_revision }, unix_time()).await
-            }
+            Provider::Jwt(jwt) => jwt.issue(Bearer { caller, stamp: Some(stamp(password_hash)) }, unix_time()).await,
             Provider::None(error) => Err(error.clone()),
         }
     }
@@ -84,7 +89,7 @@ impl Tokens {
     /// As [`Tokens::issue`].
     pub async fn issue_local(&self, user: &str, auth_revision: u64) -> Result<String, Error> {
         // A member that is configured to issue no tokens issues no local ones either.
-        self.issue(user, "", Index(0), auth_revision).await?;
+        self.issue(Caller { user: user.to_owned(), revision: auth_revision }, b"", "", Index(0)).await?;
         Ok(self.local.issue(user, auth_revision, Instant::now()))
     }
 
@@ -108,12 +113,15 @@ impl Tokens {
     /// The caller that a valid token identifies. A simple token gets `auth_revision`; a JWT contains its own revision.
     ///
     /// The future is ready at once, except for a JWT that is not in the cache.
-    pub async fn resolve(&self, flow: &Flow, token: &str, auth_revision: u64) -> Option<Caller> {
+    pub async fn resolve(&self, flow: &Flow, token: &str, auth_revision: u64) -> Option<Bearer> {
         match &self.provider {
-            _ if Tokens::is_local(token) => self.local.resolve(token, auth_revision, Instant::now()),
+            _ if Tokens::is_local(token) => {
+                self.local.resolve(token, auth_revision, Instant::now()).map(Bearer::unstamped)
+            }
             Provider::Simple { table, start } => {
                 let table = table.read();
-                Some(Caller { user: table.resolve(token, start.elapsed())?.to_owned(), revision: auth_revision })
+                let user = table.resolve(token, start.elapsed())?.to_owned();
+                Some(Bearer::unstamped(Caller { user, revision: auth_revision }))
             }
             Provider::Jwt(jwt) => jwt.resolve(flow, token, unix_time()).await,
             Provider::None(_) => None,
@@ -135,17 +143,21 @@ fn unix_time() -> Duration {
 mod tests {
     use super::*;
 
+    fn ann(revision: u64) -> Caller {
+        Caller { user: "ann".into(), revision }
+    }
+
     #[tokio::test]
     async fn a_simple_token_is_valid_from_its_entry_until_a_snapshot() {
         let tokens = Tokens::new(&Settings::default());
         let prefix = tokens.new_prefix();
         assert!(prefix.bytes().all(|byte| byte.is_ascii_alphabetic()));
         assert_ne!(prefix, tokens.new_prefix());
-        let token = tokens.issue("ann", &prefix, Index(12), 3).await.unwrap();
+        let token = tokens.issue(ann(3), b"hash", &prefix, Index(12)).await.unwrap();
         assert_eq!(tokens.index_of(&token), Some(Index(12)));
         assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, None);
         tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix, index: Index(12) }]);
-        assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, Some(Caller { user: "ann".into(), revision: 5 }));
+        assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, Some(Bearer::unstamped(ann(5))));
         tokens.clear();
         assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, None);
     }
@@ -155,7 +167,7 @@ mod tests {
         let tokens = Tokens::new(&Settings { tokens: TokenKind::None, ..Settings::default() });
         let prefix = tokens.new_prefix();
         tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix.clone(), index: Index(12) }]);
-        assert_eq!(tokens.issue("ann", &prefix, Index(12), 3).await, Err(Error::NoTokens));
+        assert_eq!(tokens.issue(ann(3), b"hash", &prefix, Index(12)).await, Err(Error::NoTokens));
         let token = simple::format(&prefix, Index(12));
         assert_eq!((tokens.index_of(&token), tokens.resolve(&Flow::default(), &token, 3).await), (None, None));
     }

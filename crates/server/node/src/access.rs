@@ -156,7 +156,12 @@ impl Access<'_> {
             Credentials::CommonName(name) => Caller { user: name.to_owned(), revision },
             Credentials::Token(_) => {
                 let token = self.token().ok_or(Refusal::InvalidAuthToken)?;
-                self.handle.tokens().resolve(self.flow, token, revision).await.ok_or(Refusal::InvalidAuthToken)?
+                let bearer = self.handle.tokens().resolve(self.flow, token, revision).await;
+                let bearer = bearer.ok_or(Refusal::InvalidAuthToken)?;
+                if !matches!(operation, Operation::Open) && bearer.is_outdated(view.auth()) {
+                    return Err(Refusal::AuthOldRevision);
+                }
+                bearer.caller
             }
         };
         // etcd lets a certificate without a user grant and revoke leases.

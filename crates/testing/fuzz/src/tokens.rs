@@ -34,13 +34,17 @@ static KINDS: LazyLock<[Tokens; 2]> = LazyLock::new(|| {
     })
 });
 
+fn caller() -> Caller {
+    Caller { user: USER.to_owned(), revision: REVISION }
+}
+
 /// The input is a token.
 pub fn resolve(bytes: &[u8]) {
     let token = String::from_utf8_lossy(bytes);
     for tokens in KINDS.iter() {
         let is_simple = tokens.index_of(&token).is_some();
-        if let Some(caller) = RUNTIME.block_on(tokens.resolve(&fair::Flow::default(), &token, REVISION)) {
-            assert_eq!(caller, Caller { user: USER.to_owned(), revision: REVISION });
+        if let Some(bearer) = RUNTIME.block_on(tokens.resolve(&fair::Flow::default(), &token, REVISION)) {
+            assert_eq!(bearer.caller, caller());
             assert_eq!(is_simple, token.starts_with(PREFIX));
         }
     }
@@ -49,7 +53,7 @@ pub fn resolve(bytes: &[u8]) {
 /// A valid token of each kind, and an unsigned JWT for root.
 pub fn seeds() -> Vec<Vec<u8>> {
     let issue =
-        |tokens: &Tokens| RUNTIME.block_on(tokens.issue(USER, PREFIX, Index(INDEX), REVISION)).expect("a token");
+        |tokens: &Tokens| RUNTIME.block_on(tokens.issue(caller(), b"hash", PREFIX, Index(INDEX))).expect("a token");
     let unsigned = "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6NX0.".to_owned();
     KINDS.iter().map(issue).chain([unsigned]).map(String::into_bytes).collect()
 }

@@ -106,8 +106,11 @@ async fn log_in(
             unreachable!("a login has a Login reply");
         };
         // The password may have changed before the entry was applied. Other changes of users and roles do not matter.
-        if reply.auth_revision == checked_revision || handle.with_auth(|auth| auth.password_hash(name)) == Ok(hash) {
-            let token = handle.tokens().issue(name, &prefix, reply.index, reply.auth_revision).await?;
+        if reply.auth_revision == checked_revision
+            || handle.with_auth(|auth| auth.password_hash(name)) == Ok(hash.clone())
+        {
+            let caller = Caller { user: name.clone(), revision: reply.auth_revision };
+            let token = handle.tokens().issue(caller, &hash.unwrap_or_default(), &prefix, reply.index).await?;
             tracing::debug!("user-name" = name, "authenticated a user");
             return Ok(AuthenticateResponse { header: Some(wire_header(&handle.header(reply.revision))), token });
         }

@@ -9,7 +9,7 @@ use super::claims::Claims;
 /// The memory of the cache. It holds about 25,000 tokens of an RSA key with 2048 bits.
 const CACHE_BYTES_MAX: usize = 16 << 20;
 /// The approximate memory of an entry without its token and its user's name.
-const ENTRY_BYTES: usize = 192;
+const ENTRY_BYTES: usize = 216;
 
 /// The oldest token is evicted first. It is usually the first to expire.
 #[derive(Default)]
@@ -53,7 +53,7 @@ impl Cache {
 }
 
 fn size_bytes(token: &str, claims: &Claims) -> usize {
-    ENTRY_BYTES + token.len() + claims.caller.user.len()
+    ENTRY_BYTES + token.len() + claims.bearer.caller.user.len()
 }
 
 #[cfg(test)]
@@ -64,12 +64,13 @@ mod tests {
     #[test]
     fn old_and_expired_tokens_are_evicted() {
         let mut cache = Cache::default();
-        let large = Claims { caller: Caller { user: "x".repeat(CACHE_BYTES_MAX / 3), revision: 1 }, valid: 0..10 };
+        let bearer = |user| crate::Bearer::unstamped(Caller { user, revision: 1 });
+        let large = Claims { bearer: bearer("x".repeat(CACHE_BYTES_MAX / 3)), valid: 0..10 };
         for token in ["a", "b", "c", "c"] {
             cache.insert(token, large.clone(), Duration::ZERO);
         }
         assert_eq!(["a", "b", "c"].map(|token| cache.get(token).is_some()), [false, true, true]);
-        cache.insert("d", Claims { caller: Caller::default(), valid: 0..20 }, Duration::from_secs(10));
+        cache.insert("d", Claims { bearer: bearer(String::new()), valid: 0..20 }, Duration::from_secs(10));
         assert_eq!((cache.claims.len(), cache.size_bytes), (1, ENTRY_BYTES + 1));
     }
 }

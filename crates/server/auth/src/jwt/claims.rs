@@ -9,26 +9,34 @@ use serde_json::{Map, Value, json};
 use store::auth::Caller;
 
 use super::Keys;
-use crate::Error;
+use crate::{Bearer, Error};
+
+/// The only claim that etcd lacks. It ignores it.
+const STAMP: &str = "quorate_stamp";
 
 /// What a token states.
 #[derive(Clone)]
 pub(super) struct Claims {
-    pub caller: Caller,
+    pub bearer: Bearer,
     /// From `nbf` to `exp`, in seconds since 1970.
     pub valid: Range<u64>,
 }
 
 impl Claims {
-    /// The caller, if the token is valid at this time.
-    pub fn caller_at(&self, now: Duration) -> Option<Caller> {
-        self.valid.contains(&now.as_secs()).then(|| self.caller.clone())
+    /// The bearer, if the token is valid at this time.
+    pub fn bearer_at(&self, now: Duration) -> Option<Bearer> {
+        self.valid.contains(&now.as_secs()).then(|| self.bearer.clone())
     }
 
     /// Creates the token. Like etcd's, it has no `nbf`.
     pub fn sign(&self, keys: &Keys) -> Result<String, Error> {
         let header = json!({"alg": keys.algorithm(), "typ": "JWT"});
-        let claims = json!({"exp": self.valid.end, "revision": self.caller.revision, "username": self.caller.user});
+        let Bearer { caller, stamp } = &self.bearer;
+        let mut claims = json!({"exp": self.valid.end, "revision": caller.revision, "username": caller.user});
+        if let Some(stamp) = stamp {
+            claims[STAMP] = BASE64.encode(stamp).into();
+        }
+
         let message = format!("{}.{}", BASE64.encode(header.to_string()), BASE64.encode(claims.to_string()));
         Ok(format!("{message}.{}", BASE64.encode(keys.sign(message.as_bytes())?)))
     }
@@ -48,7 +56,8 @@ impl Claims {
         // etcd reads all numbers as floats, and truncates them.
         let revision = claims.get("revision")?.as_f64()? as u64;
         let valid = time(&claims, "nbf", 0)?..time(&claims, "exp", u64::MAX)?;
-        Some(Claims { caller: Caller { user, revision }, valid })
+        let stamp = claims.get(STAMP).and_then(|stamp| BASE64.decode(stamp.as_str()?).ok()?.try_into().ok());
+        Some(Claims { bearer: Bearer { caller: Caller { user, revision }, stamp }, valid })
     }
 }
 

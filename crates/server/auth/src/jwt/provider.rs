@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fair::Flow;
-use store::auth::Caller;
 
 use super::Keys;
 use super::cache::Cache;
 use super::claims::Claims;
-use crate::Error;
 use crate::pool::{Pool, processors};
+use crate::{Bearer, Error};
 
 /// Limits the memory of a job in the queue.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
@@ -34,8 +33,8 @@ impl Jwt {
         Jwt { keys, ttl, cache: RwLock::default(), pool, signing: Flow::default().in_group("signing") }
     }
 
-    pub async fn issue(&self, caller: Caller, now: Duration) -> Result<String, Error> {
-        let claims = Claims { caller, valid: 0..now.saturating_add(self.ttl).as_secs() };
+    pub async fn issue(&self, bearer: Bearer, now: Duration) -> Result<String, Error> {
+        let claims = Claims { bearer, valid: 0..now.saturating_add(self.ttl).as_secs() };
         let (keys, signed) = (self.keys.clone(), claims.clone());
         let token = self.pool.run(&self.signing, move || signed.sign(&keys)).await??;
         if token.len() > TOKEN_BYTES_MAX {
@@ -45,22 +44,22 @@ impl Jwt {
         Ok(token)
     }
 
-    pub async fn resolve(&self, flow: &Flow, token: &str, now: Duration) -> Option<Caller> {
+    pub async fn resolve(&self, flow: &Flow, token: &str, now: Duration) -> Option<Bearer> {
         if token.len() > TOKEN_BYTES_MAX {
             return None;
         }
         if let Some(claims) = self.cache.read().get(token) {
-            return claims.caller_at(now);
+            return claims.bearer_at(now);
         }
         // Boxed, so that this rare case does not enlarge the future of every request.
         Box::pin(self.verify(flow, token, now)).await
     }
 
-    async fn verify(&self, flow: &Flow, token: &str, now: Duration) -> Option<Caller> {
+    async fn verify(&self, flow: &Flow, token: &str, now: Duration) -> Option<Bearer> {
         let (keys, text) = (self.keys.clone(), token.to_owned());
         let claims = self.pool.run(flow, move || Claims::verify(&text, &keys)).await.ok()??;
-        let caller = claims.caller_at(now)?;
+        let bearer = claims.bearer_at(now)?;
         self.cache.write().insert(token, claims, now);
-        Some(caller)
+        Some(bearer)
     }
 }

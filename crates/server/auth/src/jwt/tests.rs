@@ -37,7 +37,7 @@ fn signed(keys: &Keys, header: &str, claims: &str) -> String {
 }
 
 fn caller(token: &str, keys: &Keys) -> Option<Caller> {
-    Claims::verify(token, keys)?.caller_at(NOW)
+    Claims::verify(token, keys)?.bearer_at(NOW).map(|bearer| bearer.caller)
 }
 
 #[test]
@@ -159,11 +159,15 @@ fn other_sizes_and_curves_are_unsupported() {
 async fn cached_tokens_resolve_at_once_and_still_expire() {
     let keys = Arc::new(load("EdDSA", "ed25519.key", "").unwrap());
     let (issuer, other) = (Jwt::new(keys.clone(), TTL), Jwt::new(keys, TTL));
-    let token = issuer.issue(root(), NOW).await.unwrap();
+    let root = crate::Bearer { caller: root(), stamp: Some([7; 16]) };
+    let token = issuer.issue(root.clone(), NOW).await.unwrap();
     assert_eq!(other.resolve(&fair::Flow::default(), &token, NOW + TTL).await, None);
-    assert_eq!(other.resolve(&fair::Flow::default(), &token, NOW).await, Some(root()));
+    assert_eq!(other.resolve(&fair::Flow::default(), &token, NOW).await, Some(root.clone()));
     for member in [issuer, other] {
-        assert_eq!(member.resolve(&fair::Flow::default(), &token, NOW + TTL / 2).now_or_never(), Some(Some(root())));
+        assert_eq!(
+            member.resolve(&fair::Flow::default(), &token, NOW + TTL / 2).now_or_never(),
+            Some(Some(root.clone()))
+        );
         assert_eq!(member.resolve(&fair::Flow::default(), &token, NOW + TTL).now_or_never(), Some(None));
     }
 }

@@ -121,6 +121,30 @@ async fn a_jwt_survives_restarts_but_no_change_of_users() {
 }
 
 #[tokio::test]
+async fn a_jwt_administers_only_until_its_password_changes() {
+    let mut fixture = Fixture::plan("jwt-password", ours(3), &[]);
+    fixture.use_jwt("1h");
+    fixture.start_all().await;
+    fixture.set_up().await;
+
+    // Other changes of users do not end a script that keeps one token.
+    let root = fixture.log_in(0, "root").await;
+    let lease = root.grant_lease(600).await;
+    root.add_user("bob").await;
+    root.set_password("bob", &password("bob")).await;
+    root.set_password("root", &password("root")).await;
+
+    for member in 0..3 {
+        let old = fixture.with_token(member, root.token());
+        assert_eq!(old.state().await, Err(OldRevision));
+        let revocation = proto::etcdserverpb::LeaseRevokeRequest { id: lease };
+        assert_eq!(old.call::<()>(path::LEASE_REVOKE, revocation).await, Err(OldRevision));
+    }
+    fixture.log_in(1, "root").await.add_user("carol").await;
+    fixture.finish().await;
+}
+
+#[tokio::test]
 async fn a_new_jwt_is_valid_at_a_member_that_lags() {
     let mut fixture = Fixture::plan("jwt-lag", ours(3), &[]);
     fixture.use_jwt("1h");

@@ -65,6 +65,10 @@ async fn jwts_come_from_either_side() {
         fixture.expect_access(alice.token(), "alice/key", Ok(())).await;
         fixture.log_in(changer, "root").await.add_user(&format!("user{changer}")).await;
         fixture.expect_access(alice.token(), "alice/key", Err(OldRevision)).await;
+
+        let root = fixture.log_in(issuer, "root").await;
+        root.set_password("root", &password("root")).await;
+        assert_eq!(fixture.with_token(QUORATE, root.token()).state().await, Err(OldRevision));
     }
     fixture.common_state().await;
     fixture.finish().await;

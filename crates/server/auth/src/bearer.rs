@@ -1,0 +1,37 @@
+//! Whom a token identifies, and whether a later password has ended it.
+//!
+//! The store does not record when a password has changed, and etcd's rule ignores the age of a JWT except for keys. A JWT
+//! therefore carries a stamp of the password with which it was obtained.
+
+use aws_lc_rs::digest::{SHA256, digest};
+use store::auth::{Auth, Caller};
+
+/// A digest of a password's stored hash. That hash has a secret salt, so the stamp does not help to guess the password.
+pub(crate) type Stamp = [u8; 16];
+
+pub(crate) fn stamp(password_hash: &[u8]) -> Stamp {
+    *digest(&SHA256, password_hash).as_ref().first_chunk().expect("a digest is longer")
+}
+
+/// The holder of a valid token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bearer {
+    /// The user and the auth revision.
+    pub caller: Caller,
+    /// Simple tokens and the JWTs of etcd have none.
+    pub(crate) stamp: Option<Stamp>,
+}
+
+impl Bearer {
+    pub(crate) fn unstamped(caller: Caller) -> Bearer {
+        Bearer { caller, stamp: None }
+    }
+
+    /// Whether the user's password may have changed since the login. Without a stamp, any change of users or roles counts.
+    pub fn is_outdated(&self, auth: &Auth) -> bool {
+        match self.stamp {
+            Some(own) => auth.user(&self.caller.user).is_none_or(|user| stamp(&user.password) != own),
+            None => self.caller.revision < auth.revision(),
+        }
+    }
+}
