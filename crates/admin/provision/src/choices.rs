@@ -22,6 +22,8 @@ pub struct Choices {
     pub retain: Option<Retain>,
     /// The public keys for which it is encrypted.
     pub recipients: Vec<String>,
+    /// Whether the operator has chosen to have no such keys.
+    pub is_unencrypted: bool,
     /// The variables with which the members reach it, from [`store_variables`](crate::store_variables).
     pub variables: Option<String>,
 }
@@ -34,6 +36,12 @@ impl Choices {
             "plain certificates last as long as a generated authority; omit --cert-lifetime or --plain-certs".to_owned()
         } else if let Err(error) = Recipients::new(self.recipients.clone(), &[]) {
             error.to_string()
+        } else if self.is_unencrypted && !self.recipients.is_empty() {
+            "give either --unencrypted or a key".to_owned()
+        } else if self.archive.is_some() && self.recipients.is_empty() && !self.is_unencrypted {
+            "the archive will have all keys and password hashes. To encrypt it, give --new-identity FILE for a new key, \
+             or --recipient for one that exists. Otherwise give --unencrypted"
+                .to_owned()
         } else {
             return Ok(());
         };

@@ -1,7 +1,8 @@
 //! Creates and reads the files of the folders.
 
 use std::fs::{self, DirBuilder};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +10,9 @@ use crate::error::{Error, Result};
 
 pub const SECRET: u32 = 0o600;
 pub const PUBLIC: u32 = 0o644;
+
+/// Each folder has private keys, so this file keeps Git from staging any part of it.
+const GITIGNORE: &str = ".gitignore";
 
 pub fn failed(action: &'static str, path: &Path) -> impl Fn(io::Error) -> Error {
     move |source| Error::File { action, path: path.to_owned(), source }
@@ -42,14 +46,36 @@ pub fn create_folder<T>(path: &Path, fill: impl FnOnce() -> Result<T>) -> Result
     // Another command may have passed the check too.
     let _lock = lock(path)?;
     check_unused(path)?;
-    fill().inspect_err(|_| {
-        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
-            let _ = fs::remove_dir_all(entry.path()).or_else(|_| fs::remove_file(entry.path()));
-        }
-        if !existed {
-            let _ = fs::remove_dir(path);
-        }
-    })
+
+    write(&path.join(GITIGNORE), "# This folder has private keys.\n*\n", PUBLIC).and_then(|()| fill()).inspect_err(
+        |_| {
+            for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+                let _ = fs::remove_dir_all(entry.path()).or_else(|_| fs::remove_file(entry.path()));
+            }
+            if !existed {
+                let _ = fs::remove_dir(path);
+            }
+        },
+    )
+}
+
+/// Keeps Git from staging a secret file outside the folders.
+///
+/// # Errors
+/// If the file `.gitignore` beside it cannot be extended.
+pub fn hide_from_git(file: &Path) -> Result<()> {
+    let escape = |byte: &u8| match byte {
+        b'\n' | b'\r' => vec![b'?'],
+        b'\\' | b'*' | b'?' | b'[' | b' ' => vec![b'\\', *byte],
+        _ => vec![*byte],
+    };
+    let name: Vec<u8> = file.file_name().unwrap_or_default().as_bytes().iter().flat_map(escape).collect();
+
+    // The last line may lack its line break.
+    let lines = [b"\n# The key of a backup.\n/", &name[..], b"\n"].concat();
+    let path = file.with_file_name(GITIGNORE);
+    let opened = fs::File::options().append(true).create(true).open(&path);
+    opened.and_then(|mut it| it.write_all(&lines)).map_err(failed("write", &path))
 }
 
 /// Checks that [`create_folder`] will work, before the cluster is changed. Leaves only the parents.
@@ -63,7 +89,9 @@ pub fn check_new_folder(path: &Path) -> Result<()> {
 
 /// Returns whether the folder exists.
 pub fn check_unused(path: &Path) -> Result<bool> {
-    match fs::read_dir(path).map(|mut entries| entries.next()) {
+    // `rm -r FOLDER/*` leaves the hidden file.
+    let is_used = |entry: &io::Result<fs::DirEntry>| !entry.as_ref().is_ok_and(|it| it.file_name() == GITIGNORE);
+    match fs::read_dir(path).map(|mut entries| entries.find(is_used)) {
         Ok(None) => Ok(true),
         Ok(Some(_)) => Err(Error::NotEmpty(path.to_owned())),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),

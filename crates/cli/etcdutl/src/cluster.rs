@@ -25,8 +25,8 @@ use provision::{Access, Admin, Application, Changes, Checks, Choices, Existing, 
 
 use self::flags::{
     ADD_NAME, ADMIN, ARCHIVE, AUTHORITY, COPY_CREDENTIALS, FINISH, FOR_ETCD, FORCE, GATEWAY, KEEP_ROLES, LIFETIME,
-    NEW_IDENTITY, OUTPUT, PLAIN, PREFIX, READ_ONLY, REPLACE, ROOT, SKIP_CLIENTS, admin_path, new_directory, non_empty,
-    output,
+    NEW_IDENTITY, OUTPUT, PLAIN, PREFIX, READ_ONLY, REPLACE, ROOT, SKIP_CLIENTS, UNENCRYPTED, admin_path,
+    new_directory, non_empty, output,
 };
 use self::report::{failure, warn};
 use crate::args::paths;
@@ -40,7 +40,7 @@ before apply.
 A host is a name or an IP address. Its port is the client port, 2379 by default, and the peer port is the next one.
 
 Examples:
-  etcdutl cluster init --output prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3 --archive /mnt/backup/etcd
+  etcdutl cluster init --output prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3 --archive /mnt/backup --new-identity key.txt
   etcdutl cluster init --output trial m1=localhost:2379 m2=localhost:2389 m3=localhost:2399
 ",
     ..CommandSpec::new("init --output <dir> <name>=<host>[:port]... [options]", "Writes the files of a new cluster")
@@ -53,6 +53,7 @@ Examples:
             },
             Flag { help: "Encrypt the archive for these public keys of age (age1...)", ..RECIPIENT },
             NEW_IDENTITY,
+            UNENCRYPTED,
             COPY_CREDENTIALS,
             AUTHORITY,
             Flag {
@@ -164,6 +165,7 @@ fn init(matches: &ArgMatches) -> Result<()> {
         archive,
         retain: archive_flags::retain(matches)?,
         recipients: archive_flags::recipients(matches)?,
+        is_unencrypted: UNENCRYPTED.is_on(matches),
     };
 
     // The key exists before any folder names it.
@@ -172,7 +174,8 @@ fn init(matches: &ArgMatches) -> Result<()> {
         choices.recipients.push(write_identity(file, &output, &choices)?);
     }
 
-    let folders = provision::init(&output, &hosts, &choices, &warn).map_err(failure);
+    let hidden = identity.as_deref().map_or(Ok(()), provision::hide_from_git);
+    let folders = hidden.and_then(|()| provision::init(&output, &hosts, &choices, &warn)).map_err(failure);
     let folders = folders.inspect_err(|_| identity.iter().for_each(|file| drop(std::fs::remove_file(file))))?;
     report::init(&output, &hosts, &folders, &choices, identity.as_deref())
 }

@@ -41,6 +41,7 @@ pub const COPY_CREDENTIALS: Flag =
     Flag::switch("copy-credentials", "Give the members this shell's variables for the archive's store, such as AWS_*");
 pub const NEW_IDENTITY: Flag =
     Flag::text("new-identity", "", "Encrypt the archive for a new key, and write that to this file");
+pub const UNENCRYPTED: Flag = Flag::switch("unencrypted", "Let the archive have no encryption");
 pub const SSH: Flag = Flag::new(
     "ssh",
     Kind::Texts,

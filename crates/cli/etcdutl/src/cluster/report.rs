@@ -25,17 +25,10 @@ pub fn init(
         out::warning(&advice);
     }
 
-    let encryption = match identity {
-        Some(file) => {
-            format!("\nA restore needs the key in {}. Keep it safe, and away from the hosts.", file.display())
-        }
-        None if choices.archive.is_some() && choices.recipients.is_empty() => {
-            "\nIt is not encrypted. For that, run init with --new-identity FILE, or set archive-recipient in \
-             admin/common.yaml before the first start."
-                .to_owned()
-        }
-        None => String::new(),
+    let keep = |file: &Path| {
+        format!("\nA restore needs the key in {}. Keep it safe, and away from the hosts.", file.display())
     };
+    let encryption = identity.map(keep).unwrap_or_default();
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     out::prose(&format!(
         "Wrote {}, with folders for {}, and admin for you.\n\

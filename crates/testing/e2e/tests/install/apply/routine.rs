@@ -165,7 +165,7 @@ fn a_single_member_is_reached_through_sudo_and_odd_names_stay_text() {
     let odd = r#"odd=$(printf '%s' 'a b"$(touch pwned)`touch pwned`;'"'"); exec 2>&1"#;
     let apply = format!(r#"{odd}; etcdutl cluster apply "$odd" --yes"#);
     site.operator.run(&format!(
-        r#"{odd}; etcdutl cluster init --output "$odd" --archive "/mnt/backup/$odd" m1=192.0.2.11; ln -s "$odd" cluster
+        r#"{odd}; etcdutl cluster init --output "$odd" --archive "/mnt/backup/$odd" --unencrypted m1=192.0.2.11; ln -s "$odd" cluster
         echo text >"$odd/m1/$odd"; echo "ODD='\$(touch pwned)'" >"$odd/admin/archive.env""#
     ));
     site.refused(&apply, &["cannot be reached", "Permission denied"]);

@@ -27,6 +27,8 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
         ("--archive b --retain 1m", "ambiguous"),
         ("--cert-lifetime 6M", "ambiguous"),
         ("--retain 1y", "need --archive"),
+        ("--archive b", "Otherwise give --unencrypted"),
+        (&format!("--archive b --unencrypted --recipient {recipient}"), "either"),
         ("--archive b --archive c", "several times"),
         ("--archive b --recipient=", "is empty"),
         (&format!("--archive b --recipient {identity}"), "is a secret key"),

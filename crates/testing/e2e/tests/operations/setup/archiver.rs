@@ -24,7 +24,7 @@ fn archivers(setup: &Setup) -> Vec<Pid> {
 }
 
 pub(super) async fn start(title: &str, count: usize) -> Setup {
-    let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], "--archive backup").await;
+    let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], "--archive backup --unencrypted").await;
     (0..count).for_each(|number| setup.configure(number, "archive-args: [--interval, 50ms]\n"));
     setup.start_all().await;
     setup
@@ -58,7 +58,7 @@ async fn it_is_restarted_and_ends_with_its_member() {
 
 /// Starts one member with these `archive-args`.
 pub(super) async fn start_with(title: &str, arguments: &str) -> Setup {
-    let mut setup = Setup::plan(title, &["127.0.0.1"], "--archive backup").await;
+    let mut setup = Setup::plan(title, &["127.0.0.1"], "--archive backup --unencrypted").await;
     setup.configure(0, &format!("archive-args: [{arguments}]\n"));
     setup.start_all().await;
     setup
@@ -91,7 +91,8 @@ async fn it_uses_the_client_port_only_with_a_certificate_of_its_own() {
     let own = "--cert=cluster/admin/cert.pem, --key=cluster/admin/key.pem";
     for (number, flags) in [own, "--cacert=cluster/admin/ca.pem", "'--user=backup:secret'"].into_iter().enumerate() {
         let mut setup =
-            Setup::plan(&format!("setup-archiver-flags-{number}"), &["127.0.0.1"], "--archive backup").await;
+            Setup::plan(&format!("setup-archiver-flags-{number}"), &["127.0.0.1"], "--archive backup --unencrypted")
+                .await;
         let url = setup.admin("printf %s \"$ETCDCTL_ENDPOINTS\"").await;
         setup.configure(0, &format!("archive-args: [--interval=50ms, --endpoints, '{}', {flags}]\n", url.trim()));
         setup.start_all().await;
@@ -117,7 +118,7 @@ async fn it_stores_the_last_changes_when_its_member_stops() {
 
 #[tokio::test]
 async fn doctor_finds_members_that_would_archive_differently() {
-    let mut setup = Setup::plan("setup-different", &["127.0.0.1"; 3], "--archive backup").await;
+    let mut setup = Setup::plan("setup-different", &["127.0.0.1"; 3], "--archive backup --unencrypted").await;
     setup.configure(0, &format!("archive-retain: 1y\narchive-recipient: {}\n", KEYS[0].0));
     setup.configure(1, "archive-args: [--retain=30d]\n");
     setup.configure(2, &format!("archive-retain: 365d\narchive-recipient: {}\n", KEYS[1].0));
@@ -142,7 +143,7 @@ async fn doctor_finds_an_archive_without_encryption_or_beside_the_data() {
     expect(&start_with("setup-risk-disk", recipient).await, [false, true]).await;
 
     let other_disk = tempfile::tempdir_in("/dev/shm").expect("a directory in memory");
-    let flags = format!("--archive {}", other_disk.path().display());
+    let flags = format!("--archive {} --unencrypted", other_disk.path().display());
     expect(&Setup::start("setup-risk-plain", 1, &flags).await, [true, false]).await;
 }
 
@@ -167,7 +168,7 @@ mod timed {
 
     #[tokio::test]
     async fn a_member_that_can_write_takes_over_from_one_without_the_mount() {
-        let mut setup = Setup::plan("setup-unmounted", &["127.0.0.1"; 3], "--archive backup").await;
+        let mut setup = Setup::plan("setup-unmounted", &["127.0.0.1"; 3], "--archive backup --unencrypted").await;
         setup.page.run("sed -i '/^archive-location/s,backup,unmounted/backup,' hosts/m1/etcd.yaml").await;
         setup.start_all().await;
         expect_archived(&setup).await;

@@ -9,7 +9,7 @@ const LIST: &str = "find . -printf '%p %m\\n' | sort; find . -type f | sort | xa
 
 #[tokio::test]
 async fn moved_folders_make_a_cluster_without_findings() {
-    let mut setup = Setup::plan("setup-moved", &["127.0.0.1"; 3], "--archive backup").await;
+    let mut setup = Setup::plan("setup-moved", &["127.0.0.1"; 3], "--archive backup --unencrypted").await;
     setup.page.run("rm -r cluster/m?; mv hosts 'other hosts'").await;
     for member in &mut setup.cluster.members {
         member.arguments[1] = format!("../other hosts/{}/etcd.yaml", member.name);
@@ -51,8 +51,20 @@ async fn authentication_precedes_the_first_request_and_can_be_disabled() {
 }
 
 #[tokio::test]
+async fn git_stages_no_key() {
+    let setup = Setup::start("setup-git", 1, "").await;
+    let commands = "git init -q tree; printf other >tree/.gitignore; touch tree/other tree/notes
+        etcdutl cluster init --output tree/new --archive backup --new-identity 'tree/key [1].txt' m1=127.0.0.1
+        etcdutl cluster add-client app --prefix /app/ --output tree/app
+        etcdctl snapshot save backup.db; etcdutl cluster restore backup.db --output tree/restored --yes";
+    setup.admin(commands).await;
+
+    assert_eq!(setup.page.run("git -C tree add .; git -C tree ls-files").await, ".gitignore\nnotes\n");
+}
+
+#[tokio::test]
 async fn keys_are_private_and_never_printed() {
-    let mut setup = Setup::plan("setup-secrets", &["127.0.0.1"], "--archive backup").await;
+    let mut setup = Setup::plan("setup-secrets", &["127.0.0.1"], "--archive backup --unencrypted").await;
     setup.configure(0, "log-level: debug\n");
     setup.start_all().await;
     let commands = "umask 0; etcdutl cluster init --output second m1=127.0.0.1

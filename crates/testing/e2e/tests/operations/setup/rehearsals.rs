@@ -6,7 +6,7 @@ use super::restores::restore;
 
 #[tokio::test]
 async fn a_rehearsal_uses_neither_the_addresses_nor_the_archive_of_its_original() {
-    let mut setup = Setup::start("rehearsal", 1, "--archive backup --retain 30d").await;
+    let mut setup = Setup::start("rehearsal", 1, "--archive backup --retain 30d --unencrypted").await;
     expect_archived(&setup).await;
     setup.cluster.members[0].terminate().await;
     let list = "find backup -type f | sort";

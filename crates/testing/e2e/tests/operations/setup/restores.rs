@@ -19,7 +19,7 @@ pub(super) async fn restore(setup: &mut Setup, arguments: &str) -> (String, u64,
 
 #[tokio::test]
 async fn an_archive_returns_with_the_old_folders_and_then_without_them() {
-    let mut setup = Setup::plan("restore-archive", &["127.0.0.1"], "--archive backup").await;
+    let mut setup = Setup::plan("restore-archive", &["127.0.0.1"], "--archive backup --unencrypted").await;
     // Only the host has this line, so the retention must come from the archive.
     setup.configure(0, "archive-args: [--retain=90d]\n");
     setup.start_all().await;
@@ -109,7 +109,7 @@ async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unk
 
 #[tokio::test]
 async fn an_initial_member_that_starts_late_or_has_lost_its_data_joins_despite_the_archive() {
-    let mut setup = Setup::plan("restore-join", &["127.0.0.1"; 3], "--archive backup").await;
+    let mut setup = Setup::plan("restore-join", &["127.0.0.1"; 3], "--archive backup --unencrypted").await;
     setup.page.run("sed -i /^strict-first-start/d hosts/*/etcd.yaml").await;
     setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
     expect_archived(&setup).await;

@@ -20,7 +20,7 @@ async fn a_lost_site_returns_to_a_time_then_at_new_addresses_and_then_without_it
     let bucket = Bucket::start(false).await;
     let mut site = Site::plan(&bucket);
     // `encrypt` takes the steps for a cluster that was set up without a key.
-    site.run(&site.block("Set up a secure cluster").replace("--new-identity backup-key.txt", "")).await;
+    site.run(&site.block("Set up a secure cluster").replace("--new-identity backup-key.txt", "--unencrypted")).await;
     site.encrypt().await;
     let (original_id, _) = site.start().await;
     site.admin(&site.block("Add an application")).await;
