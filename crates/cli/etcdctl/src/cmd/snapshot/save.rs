@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use cmdline::cancellation::Cancellation;
 use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
 use cmdline::{log, out};
@@ -21,9 +22,12 @@ use proto::status::CODE_NAMES;
 use syntax::go;
 use syntax::go::size::si;
 
+use self::freshness::{Doubt, Kind};
 use self::part::Part;
 use super::checksum::{Checksum, Mismatch};
 use crate::global::Session;
+
+const ALLOW_STALE: Flag = Flag::switch("allow-stale", "Succeed even if the snapshot may lack acknowledged writes");
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -31,7 +35,7 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Stores an etcd node backend snapshot to a given file
 
 The file appears under its name when it is complete and matches its checksum. An existing file is replaced.
-A warning says if the member may lack recent writes.
+If the member has restarted without a quorum, or another has later writes, the file is saved, but the command fails.
 
 Examples:
   # Save the data of the member at the default endpoint
@@ -40,7 +44,7 @@ Examples:
   # Save the data of another member, in a file named by date and time
   etcdctl --endpoints=10.0.0.2:2379 snapshot save /backup/etcd-$(date +%Y%m%d-%H%M%S).db
 ",
-    ..CommandSpec::new("save <filename>", "Stores an etcd node backend snapshot to a given file")
+    ..CommandSpec::new("save <filename>", "Stores an etcd node backend snapshot to a given file").flags(&[ALLOW_STALE])
 };
 
 /// Runs the command. There is no timeout by default.
@@ -62,12 +66,14 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut cancellation = Cancellation::new(None)?;
     let mut part = Part::create(OsString::from_vec(path.clone()).into()).await?;
     log::line("info", "created temporary db file", &[("path", &part.shown())]);
-    let checked = cancellation.or(freshness::check(&session)).await;
-    let freshness = checked.map_err(|cancelled| cancelled.failure(""))?;
+
+    let checked = cancellation.or(check(&session, ALLOW_STALE.is_on(matches))).await;
+    let (doubt, is_accepted) = checked.map_err(|cancelled| cancelled.failure(""))?;
+
     cancellation.set_timeout(session.given_timeout(matches));
     let version = download(&session, endpoint, &mut part, &mut cancellation).await?;
-    if let Err(cause) = &freshness
-        && let Some(kept) = part.keep_better_target(cause == freshness::LEARNER_OF_ETCD)?
+    if let Some(doubt) = &doubt
+        && let Some(kept) = part.keep_better_target(doubt.kind == Kind::LearnerOfEtcd)?
     {
         log::line(
             "warn",
@@ -77,19 +83,34 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
     part.finish()?;
     log::line("info", "saved", &[("path", &shown)]);
-    if let Err(cause) = freshness {
+
+    if let Some(Doubt { cause, .. }) = doubt {
         // After a lost quorum or beside another history, this file can be the only copy.
         let text = format!(
             "the snapshot may be stale: {endpoint} {cause}. Keep it, because it may have writes that no other member \
              has. If there is a healthy voter, save its snapshot under another name"
         );
+        if !is_accepted {
+            return Err(Failure::new(
+                Exit::Error,
+                format!("{text}. It is saved at {shown}; --allow-stale accepts that"),
+            ));
+        }
         log::line("warn", &text, &[]);
     }
+
     out::line(&format!("Snapshot saved at {shown}"))?;
     match version.as_str() {
         "" => Ok(()),
         version => out::line(&format!("Server version {version}")),
     }
+}
+
+/// Returns why the member may lack writes, and whether the command succeeds.
+async fn check(session: &Session, allows_stale: bool) -> (Option<Doubt>, bool) {
+    let Err(doubt) = freshness::check(session).await else { return (None, true) };
+    let is_accepted = allows_stale || doubt.is_tolerable(session).await;
+    (Some(doubt), is_accepted)
 }
 
 /// Unlike other commands of etcd's etcdctl, this one prints the code of every refusal.

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use proto::etcdserverpb::RangeRequest;
+use proto::quoratepb::Observation;
+use proto::status::STARTING;
 use quorate_client::{Client, Code};
 use syntax::go;
 
@@ -14,25 +16,71 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// The interval at which a learner is asked for its position.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The result for every learner that runs etcd, also a healthy one. It does not name its leader's URLs.
-pub const LEARNER_OF_ETCD: &str = "could not be checked, because it is a learner that runs etcd";
+const CORRUPT: &str = "is stopped by the alarm CORRUPT, so other members may have different data";
+
+/// Why a member may lack writes.
+pub struct Doubt {
+    /// The rest of a sentence that begins with the member.
+    pub cause: String,
+    pub kind: Kind,
+}
+
+/// What is known of such a member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// It has had a quorum in this run, and has applied the entries up to this index.
+    WasCurrent(u64),
+    /// This applies to every learner that runs etcd, also a healthy one. It does not name its leader's URLs.
+    LearnerOfEtcd,
+    /// Nothing shows how old its data is, or that it is right.
+    Unknown,
+}
+
+impl Doubt {
+    /// Whether the snapshot is the best that can be had. Installers save one from a survivor to recover a lost quorum.
+    pub async fn is_tolerable(&self, session: &Session) -> bool {
+        match self.kind {
+            Kind::WasCurrent(applied) => {
+                observations(session, limit(session) / 3).await.iter().all(|member| member.committed <= applied)
+            }
+            Kind::LearnerOfEtcd => true,
+            Kind::Unknown => false,
+        }
+    }
+}
+
+fn limit(session: &Session) -> Duration {
+    TIMEOUT_MAX.min(session.command_timeout / 2)
+}
 
 /// Checks the only endpoint of the session. After success, a new snapshot has all writes from before the check.
-///
-/// # Errors
-/// Why the member may lack writes, as the rest of a sentence that begins with the member.
-pub async fn check(session: &Session) -> Result<(), String> {
-    let limit = TIMEOUT_MAX.min(session.command_timeout / 2);
+pub async fn check(session: &Session) -> Result<(), Doubt> {
+    let limit = limit(session);
     let client = session.client.clone().with_timeout(Some(limit));
-    let status = client.status().await;
-    let status =
-        status.map_err(|error| format!("could not be checked, because it did not report its status ({error})"))?;
-    match (status.leader, status.is_learner) {
-        (0, _) => Err("has no leader, so it is cut off, has another history, or the cluster has no quorum".to_owned()),
-        (_, false) => confirm_voter(&client, limit).await,
-        (_, true) if matches!(client.is_quorate().await, Ok(false)) => Err(LEARNER_OF_ETCD.to_owned()),
-        (_, true) => confirm_learner(session, status.raft_applied_index, limit / 3).await,
+    let status = client.status().await.map_err(|error| Doubt {
+        cause: format!("could not be checked, because it did not report its status ({error})"),
+        kind: Kind::Unknown,
+    })?;
+
+    if status.is_learner && matches!(client.is_quorate().await, Ok(false)) {
+        let cause = "could not be checked, because it is a learner that runs etcd".to_owned();
+        return Err(Doubt { cause, kind: Kind::LearnerOfEtcd });
     }
+
+    let is_starting = status.errors.iter().any(|error| error == STARTING);
+    let checked = match (status.leader, status.is_learner) {
+        (0, _) if !is_starting => {
+            Err("has no leader, so it is cut off, has another history, or the cluster has no quorum".to_owned())
+        }
+        (_, false) => confirm_voter(&client, limit).await,
+        (_, true) => confirm_learner(session, status.raft_applied_index, limit / 3).await,
+    };
+
+    checked.map_err(|cause| match cause.as_str() {
+        _ if is_starting => Doubt { cause: "has had no quorum since its start".to_owned(), kind: Kind::Unknown },
+        CORRUPT => Doubt { cause, kind: Kind::Unknown },
+        _ => Doubt { cause, kind: Kind::WasCurrent(status.raft_applied_index) },
+    })
 }
 
 /// A member reports its leader for an election timeout after it was cut off. Only a linearizable read is proof.
@@ -42,9 +90,7 @@ async fn confirm_voter(client: &Client, limit: Duration) -> Result<(), String> {
             "has not confirmed its data with a leader and a quorum within {}, so it is cut off or lags behind",
             go::Duration::from(limit)
         )),
-        Err(error) if error.has_message("etcdserver: corrupt cluster") => {
-            Err("is stopped by the alarm CORRUPT, so other members may have different data".to_owned())
-        }
+        Err(error) if error.has_message("etcdserver: corrupt cluster") => Err(CORRUPT.to_owned()),
         Err(error) if error.code() != Some(Code::PermissionDenied) => {
             Err(format!("cannot confirm its data with a leader and a quorum ({error})"))
         }
@@ -54,7 +100,8 @@ async fn confirm_voter(client: &Client, limit: Duration) -> Result<(), String> {
 
 /// A learner refuses linearizable reads, so it must reach the leader's commit index. `limit` applies to each step.
 async fn confirm_learner(session: &Session, mut applied: u64, limit: Duration) -> Result<(), String> {
-    let committed = commit_index(session, limit).await;
+    let leaders = observations(session, limit).await.into_iter().filter(|member| member.is_leader);
+    let committed = leaders.map(|leader| leader.committed).max();
     let committed =
         committed.ok_or("could not be checked, because it is a learner and the position of its leader is unknown")?;
     let catch_up = async {
@@ -67,10 +114,11 @@ async fn confirm_learner(session: &Session, mut applied: u64, limit: Duration) -
     caught_up.map_err(|_| format!("is a learner, and lags behind its leader (entry {applied} of {committed})"))
 }
 
-async fn commit_index(session: &Session, limit: Duration) -> Option<u64> {
-    let mut surveyor = Surveyor::new(session, limit).ok()?;
-    surveyor.discover().await.ok()?;
-    surveyor.survey().await;
-    let observations = surveyor.members.iter().filter_map(|member| member.observation.as_ref());
-    observations.filter(|member| member.is_leader).map(|leader| leader.committed).max()
+/// The state of each member that answers.
+async fn observations(session: &Session, limit: Duration) -> Vec<Observation> {
+    let Ok(mut surveyor) = Surveyor::new(session, limit) else { return Vec::new() };
+    if surveyor.discover().await.is_ok() {
+        surveyor.survey().await;
+    }
+    surveyor.members.into_iter().filter_map(|member| member.observation).collect()
 }
