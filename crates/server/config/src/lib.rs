@@ -8,6 +8,7 @@
 mod banner;
 mod flags;
 mod gates;
+mod guards;
 mod parse;
 mod settings;
 mod value_error;

@@ -1,7 +1,8 @@
 //! Turns the command line, the environment and the configuration file into an [`Action`].
 
-use crate::flags::table::{FLAGS, Status};
+use crate::flags::table::{FLAGS, Status, variable_of};
 use crate::flags::{Read, Value, Values, args, file, help, hint};
+use crate::guards::{self, Ignored};
 use crate::settings::{Config, host};
 use std::collections::BTreeMap;
 use telemetry::logging::{Level, Record};
@@ -84,24 +85,54 @@ pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: 
     if let Some(path) = config_file(&split.given, environment) {
         let mut before = ignored_with_file(&path, &split.given, environment);
         before.append(&mut records);
-        return from_file(&path, read, split.given, before);
+        return from_file(&path, read, split.given, environment, before);
     }
     let mut values = Values { given: split.given, is_from_file: false, host: None };
     let mut before = read_environment(environment, &mut values)?;
     before.append(&mut records);
-    match configure(values, read, &mut before) {
+    match configure(values, &misspelt_guards(environment), read, &mut before) {
         Ok(config) => Ok(Action::Run(Box::new(config), before)),
         Err(message) => Err(Exit::refused(before, message)),
     }
 }
 
 /// Builds and validates the configuration from values of any source.
-fn configure(mut values: Values, read: Read<'_>, records: &mut Vec<Record>) -> Result<Config, String> {
+fn configure(
+    mut values: Values,
+    ignored: &[Ignored],
+    read: Read<'_>,
+    records: &mut Vec<Record>,
+) -> Result<Config, String> {
     warn_about_flags(&values, records);
     if host::is_needed(&values) {
         values.host = os::default_address(|path| read(path).ok());
     }
-    Config::new(&values, read, records)
+
+    let config = Config::new(&values, read, records)?;
+    guards::check(&config, &values, ignored)?;
+    Ok(config)
+}
+
+/// The guards that unknown variables probably mean.
+fn misspelt_guards(environment: &[(String, String)]) -> Vec<Ignored> {
+    let unknown = environment.iter().filter(|(name, _)| !FLAGS.iter().any(|flag| flag.has_variable(name)));
+    let guard = |(name, value): &(String, String)| {
+        let flag = guards::intended("", name.strip_prefix("ETCD_")?)?;
+        Ignored::new(flag, value, format!("rename {name} to {}", variable_of(flag.name)))
+    };
+    unknown.filter_map(guard).collect()
+}
+
+/// The guards among the flags and variables beside a configuration file.
+fn guards_beside_file(given: &BTreeMap<&'static str, Value>, environment: &[(String, String)]) -> Vec<Ignored> {
+    let remedy = "set it in the configuration file, or remove its flag or variable";
+    let mut ignored = Vec::new();
+    for flag in FLAGS {
+        let variables = environment.iter().filter(|(name, _)| flag.has_variable(name)).map(|(_, text)| text.clone());
+        let values = given.get(flag.name).map(Value::to_string).into_iter().chain(variables);
+        ignored.extend(values.filter_map(|value| Ignored::new(flag, &value, remedy.to_owned())));
+    }
+    ignored
 }
 
 /// The path of the configuration file. An empty string means unset.
@@ -116,6 +147,7 @@ fn from_file(
     path: &str,
     read: Read<'_>,
     mut given: BTreeMap<&'static str, Value>,
+    environment: &[(String, String)],
     mut records: Vec<Record>,
 ) -> Result<Action, Exit> {
     let content = read(path).map_err(|reason| format!("cannot read the configuration file {path}: {reason}"));
@@ -129,7 +161,8 @@ fn from_file(
         }
     }
     records.append(&mut settings.records);
-    match configure(settings.values.clone(), read, &mut records) {
+    settings.ignored.extend(guards_beside_file(&given, environment));
+    match configure(settings.values.clone(), &settings.ignored, read, &mut records) {
         Ok(config) => Ok(Action::Run(Box::new(config), records)),
         Err(message) => Err(Exit::refused(records, settings.locate(&message))),
     }

@@ -14,6 +14,7 @@ mod yaml;
 use super::table::{FILE_ONLY, FLAGS, Flag, keys};
 use super::value::{Kind, Value};
 use super::{Values, arguments, hint};
+use crate::guards::{self, Ignored};
 use crate::value_error::ValueError;
 pub use read::{Read, read};
 
@@ -38,6 +39,8 @@ pub(crate) struct Settings {
     pub values: Values,
     /// Warnings for the log.
     pub records: Vec<Record>,
+    /// The guards among the keys that are not read.
+    pub ignored: Vec<Ignored>,
     /// The key and the line of each flag that the file sets.
     locations: BTreeMap<&'static str, (String, usize)>,
 }
@@ -49,7 +52,13 @@ impl Settings {
     /// A message with the file, the line, the key and a suggested fix.
     pub fn new(path: &str, content: &[u8]) -> Result<Settings, String> {
         let values = Values { given: BTreeMap::new(), is_from_file: true, host: None };
-        let mut settings = Settings { path: path.to_owned(), values, records: Vec::new(), locations: BTreeMap::new() };
+        let mut settings = Settings {
+            path: path.to_owned(),
+            values,
+            records: Vec::new(),
+            ignored: Vec::new(),
+            locations: BTreeMap::new(),
+        };
         let at = |(line, reason): (usize, String)| format!("{path}:{line}: {reason}");
         let text = read::decode(content).map_err(at)?;
         let document = yaml::parse(&text).or_else(|error| yaml::parse(&spacing::add(&text).ok_or(error)?));
@@ -93,6 +102,8 @@ impl Settings {
         }
 
         let mut replaced = Vec::new();
+        // A key that lacks its indentation follows its section.
+        let mut above = section.to_owned();
         for (number, entry) in entries.iter().enumerate() {
             let key = format!("{section}{}", entry.key);
             let winner = winners[&entry.key.to_ascii_lowercase()];
@@ -102,6 +113,9 @@ impl Settings {
                     FLAGS.iter().find(|it| it.kind == Kind::Arguments && it.name.eq_ignore_ascii_case(&key))
                 {
                     replaced.extend(value(flag, &entry.node).ok().flatten().map(|value| (flag, value)));
+                }
+                if let Tree::Map(_) = entry.node.value {
+                    self.note_ignored(section, entry);
                 }
                 if !key.eq_ignore_ascii_case("archive-recipient") {
                     self.warn("duplicate key in the configuration file", entry.line, &key, &advice);
@@ -115,16 +129,21 @@ impl Settings {
                     Tree::Scalar { text, .. } if scalar::is_null(text) => {}
                     _ => return Err((entry.line, format!("{key}: it is a section; {}", section_hint(&inner)))),
                 }
+                above = inner;
                 continue;
             }
             match FLAGS.iter().chain(FILE_ONLY).find(|flag| keys(flag).any(|known| known.eq_ignore_ascii_case(&key))) {
-                Some(flag) => self.set(flag, key, entry)?,
+                Some(flag) => {
+                    section.clone_into(&mut above);
+                    self.set(flag, key, entry)?;
+                }
                 None => {
                     if let ("proxy", Tree::Scalar { text, .. }) = (key.as_str(), &entry.node.value)
                         && let Some(refusal) = hint::refuse_proxy(text)
                     {
                         return Err((entry.line, format!("{key}: {refusal}")));
                     }
+                    self.note_ignored(&above, entry);
                     self.warn_unknown(&key, entry);
                 }
             }
@@ -154,6 +173,24 @@ impl Settings {
         self.locations.insert(flag.name, (key, entry.line));
         self.values.given.insert(flag.name, value);
         Ok(())
+    }
+
+    /// Looks for guards in an entry that is not read, and one level below it.
+    fn note_ignored(&mut self, section: &str, entry: &Entry) {
+        let (section, entries) = match &entry.node.value {
+            Tree::Map(entries) => (format!("{}.", entry.key.to_ascii_lowercase()), &entries[..]),
+            _ => (section.to_owned(), std::slice::from_ref(entry)),
+        };
+
+        self.ignored.extend(entries.iter().filter_map(|entry| {
+            let flag = guards::intended(&section, &entry.key)?;
+            let value = value(flag, &entry.node).ok()??.to_string();
+            let place = match keys(flag).next()?.split_once('.') {
+                Some((section, key)) => format!("{key}, indented below the only {section}:"),
+                None => format!("{}, without indentation", flag.name),
+            };
+            Ignored::new(flag, &value, format!("remove line {}, or write it as {place}", entry.line))
+        }));
     }
 
     fn warn_unknown(&mut self, key: &str, entry: &Entry) {

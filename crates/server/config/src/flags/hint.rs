@@ -65,7 +65,7 @@ fn removed(name: &str) -> &'static str {
 }
 
 /// The most similar name, if it is within [`TYPOS_MAX`] edits.
-fn closest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub(crate) fn closest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let letters = typed.chars().count();
     let similar = names.filter(|known| known.len().abs_diff(letters) <= TYPOS_MAX);
     let close = similar.map(|known| (distance(typed, known), known)).filter(|(edits, _)| *edits <= TYPOS_MAX);

@@ -68,7 +68,7 @@ async fn jwts_come_from_either_side() {
 
         let root = fixture.log_in(issuer, "root").await;
         root.set_password("root", &password("root")).await;
-        assert_eq!(fixture.with_token(QUORATE, root.token()).state().await, Err(OldRevision));
+        assert_eq!(fixture.with_token(0, root.token()).state().await, Err(OldRevision));
     }
     fixture.common_state().await;
     fixture.finish().await;
