@@ -14,6 +14,13 @@ pub(super) fn allowed(origins: &[String], request: &HeaderMap) -> Option<HeaderV
     origins.iter().any(|allowed| origin == allowed).then(|| origin.clone())
 }
 
+/// Whether the list names the request's origin. `--cors` demands a port, and a browser omits the default one.
+pub(super) fn is_listed(origins: &[String], request: &HeaderMap) -> bool {
+    let Some(origin) = request.get(ORIGIN) else { return false };
+    let port = if origin.as_bytes().starts_with(b"https:") { ":443" } else { ":80" };
+    origins.iter().any(|listed| origin == listed || listed.strip_suffix(port).is_some_and(|it| origin == it))
+}
+
 /// Adds etcd's CORS headers to a response.
 pub(super) fn add_headers(origin: HeaderValue, response: &mut HeaderMap) {
     response.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"));

@@ -87,11 +87,10 @@ impl Site {
     pub async fn answer(&self, request: Request<HttpBody>) -> Response<HttpBody> {
         let (mut head, body) = request.into_parts();
         let settings = self.handle.settings();
-        let origin = cors::allowed(&settings.cors, &head.headers);
         let console = self.console.as_ref().filter(|_| console::owns(head.uri.path()));
 
         // A browser sends its certificate even if another site causes the request. The console has its own check.
-        let is_listed = !settings.cors.is_empty() && origin.is_some();
+        let is_listed = cors::is_listed(&settings.cors, &head.headers);
         if self.client.has_certificate && console.is_none() && !is_listed && console::is_from_another_site(&head) {
             return self.refuse(error(StatusCode::FORBIDDEN, OTHER_SITE));
         }
@@ -112,6 +111,7 @@ impl Site {
             return Box::pin(console::answer(gateway, head, body, settings.max_request_bytes, refuse)).await;
         }
 
+        let origin = cors::allowed(&settings.cors, &head.headers);
         paths::rewrite_beta(&mut head.uri);
         let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
         let common_name = self.client.common_name.as_deref().filter(|name| !name.is_empty());

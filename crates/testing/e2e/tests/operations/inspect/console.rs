@@ -88,7 +88,7 @@ async fn a_certificate_names_the_user_and_no_other_site_can_use_it() {
 
 #[tokio::test]
 async fn another_site_cannot_use_a_certificate_at_a_member_without_the_console() {
-    for (flags, listed) in [(&[][..], 403), (&["--cors=https://listed"], 200)] {
+    for (flags, listed) in [(&[][..], 403), (&["--cors=https://listed:443"], 200)] {
         let (cluster, files) = super::operator::secured("site-tls", vec![our_program()], flags).await;
         let tls = client_tls(&files.authority, &files.good);
         let connector = Connector::new(&cluster.members[0].client_url(), Some(&tls), TIMEOUT).expect("valid files");

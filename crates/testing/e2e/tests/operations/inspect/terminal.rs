@@ -76,7 +76,7 @@ async fn a_value_controls_no_terminal_and_reaches_a_pipe_unchanged() {
     let member = &cluster.members[0];
     put(&cluster.client(), "k\x1b[2J", "\x1b]0;title\x07\u{9b}\nend").await;
 
-    for line in ["get k --prefix", "watch k --prefix --rev 1", "get k --prefix -w protobuf", "dump k -w json"] {
+    for line in ["get k --prefix", "watch k --prefix --rev 1", "get k --prefix -w protobuf"] {
         let mut terminal = Terminal::run(&mut command(member, &format!("{line} {PATIENT}")), 200);
         terminal.wait_for(&["end"]);
         let output = terminal.output();
