@@ -134,16 +134,24 @@ async fn a_directory_with_a_ttl_needs_the_permission_for_its_content_in_version_
 
 #[tokio::test]
 async fn a_jwt_that_is_ahead_of_the_member_cannot_store_a_directory_with_a_ttl() {
-    // Two clusters with one signing key stand for a member that lags and one that does not.
-    let [mut behind, mut ahead] = ["v2-behind", "v2-ahead"].map(|title| Fixture::plan(title, ours(1), &[]));
-    for fixture in [&mut behind, &mut ahead] {
-        fixture.use_jwt("10m");
-        fixture.start_all().await;
-        fixture.set_up().await;
-        grant(&fixture.log_in(0, "root").await, Type::Write, "/").await;
-    }
-    ahead.log_in(0, "root").await.revoke_role("alice", "alice").await;
-    let alice = behind.with_token(0, ahead.log_in(0, "alice").await.token());
+    let mut fixture = Fixture::plan("v2-behind", ours(1), &[]);
+    fixture.use_jwt("10m");
+    fixture.start_all().await;
+    fixture.set_up().await;
+    grant(&fixture.log_in(0, "root").await, Type::Write, "/").await;
+
+    // An older copy of the member stands for one that lags.
+    let (data, older) = (fixture.cluster.members[0].data.clone(), fixture.cluster.directory.join("older"));
+    fixture.kill(0).await;
+    testkit::damage::copy(&data, &older);
+    fixture.start_all().await;
+    fixture.log_in(0, "root").await.revoke_role("alice", "alice").await;
+    let token = fixture.log_in(0, "alice").await.token().to_owned();
+    fixture.kill(0).await;
+    testkit::damage::copy(&older, &data);
+    fixture.start_all().await;
+
+    let alice = fixture.with_token(0, &token);
     let put = |value: &'static str| PutRequest {
         key: "/quorate/v2/keys/app".into(),
         value: value.into(),
@@ -152,9 +160,8 @@ async fn a_jwt_that_is_ahead_of_the_member_cannot_store_a_directory_with_a_ttl()
     let refusal = alice.send::<()>(path::PUT, put("dir 0 0 set 1\n")).await.expect_err("a refusal");
     assert_eq!(refusal.message(), "etcdserver: revision of auth store is old");
     assert_eq!(alice.call(path::PUT, put("dir 0 0 set 0\n")).await, Ok(()));
-    assert_eq!(behind.log_in(0, "alice").await.call(path::PUT, put("dir 0 0 set 1\n")).await, Ok(()));
-    behind.finish().await;
-    ahead.finish().await;
+    assert_eq!(fixture.log_in(0, "alice").await.call(path::PUT, put("dir 0 0 set 1\n")).await, Ok(()));
+    fixture.finish().await;
 }
 
 #[tokio::test]
