@@ -57,15 +57,14 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &Ar
             "{} is not a subcommand here. There are `etcdctl archive run`, and `etcdutl archive list`, `verify` and `restore`",
             syntax::go::quote(&word)
         ))),
-        Parsed::UnknownSubcommand(path, word) if path[0].name() == "cluster" => Err(Failure::arguments(format!(
-            "{} is not a subcommand. `etcdutl cluster --help` lists them",
-            syntax::go::quote(&word)
-        ))),
         Parsed::UnknownSubcommand(path, word) => {
-            out::write(help::help(program, &path).as_bytes())?;
+            let group: Vec<&str> = path.iter().map(|command| command.name()).collect();
             let word = syntax::go::quote(&word);
-            out::warning(&format!("nothing was executed: {word} is not a subcommand. The help lists them"));
-            Ok(())
+            Err(Failure::arguments(format!(
+                "{word} is not a subcommand. `{} {} --help` lists them",
+                program.name,
+                group.join(" ")
+            )))
         }
         Parsed::UnknownTopic(words) => {
             let quote = |word: &Vec<u8>| format!("`{}`", String::from_utf8_lossy(word));

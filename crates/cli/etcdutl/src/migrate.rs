@@ -10,8 +10,8 @@ use clap::ArgMatches;
 use cmdline::cli::Program;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
+use cmdline::log;
 use cmdline::spec::CommandSpec;
-use cmdline::{log, out};
 use offline::Location;
 
 use crate::args::require;
@@ -49,18 +49,19 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         };
         return Err(Failure::new(Exit::Error, text));
     }
-    match version.cmp(&CURRENT) {
-        Ordering::Equal => log::line("info", "storage version up-to-date", &[("storage-version", &target)]),
-        Ordering::Less => out::warning(&format!(
-            "nothing was changed: Quorate has one format for all versions, and etcd {target} cannot read it. To move \
-             to etcd, run `{}`",
+
+    let reason = match version.cmp(&CURRENT) {
+        Ordering::Equal => {
+            log::line("info", "storage version up-to-date", &[("storage-version", &target)]);
+            return Ok(());
+        }
+        Ordering::Less => format!(
+            "Quorate has one format for all versions, and etcd {target} cannot read it. To move to etcd, run `{}`",
             offline::advice::export(&dir, None)
-        )),
-        Ordering::Greater => out::warning(&format!(
-            "nothing was changed: version {target} is newer than this etcdutl. Check --target-version"
-        )),
-    }
-    Ok(())
+        ),
+        Ordering::Greater => format!("version {target} is newer than this etcdutl. Check --target-version"),
+    };
+    Err(Failure::new(Exit::Error, format!("nothing was changed: {reason}")))
 }
 
 fn check_version(target: &str) -> std::result::Result<(i64, i64), String> {

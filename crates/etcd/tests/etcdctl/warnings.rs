@@ -8,7 +8,6 @@ fn misread_input_has_one_warning() {
     // The invalid format ends a command before its first request.
     for (line, input, warning) in [
         ("put a b c -w none", "", "`put` has 3 arguments, and ignores those after the first 2. Put quotes around"),
-        ("snapshot svae backup.db", "", "nothing was executed: \"svae\" is not a subcommand"),
         ("txn", "\nput a b\n\n", "nothing was executed: the input lacks 1 line break at its end"),
         ("watch a echo changed -w none", "", "`watch` has more than 2 arguments"),
         ("watch -i --prefix -w none", "", "`watch --interactive` ignores its arguments"),
@@ -26,4 +25,13 @@ fn misread_input_has_one_warning() {
         let warnings: Vec<&str> = stderr.lines().filter_map(|line| line.strip_prefix("Warning: ")).collect();
         assert!(warnings.len() == 1 && warnings[0].starts_with(warning), "{line}: {stderr}");
     }
+}
+
+#[test]
+fn an_unknown_subcommand_fails() {
+    let output = command::run(&mut etcdctl(&closed(), "snapshot svae backup.db"), b"");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+
+    assert_eq!(output.status.code(), Some(128));
+    assert!(stderr.contains("\"svae\" is not a subcommand. `etcdctl snapshot --help` lists them"), "{stderr}");
 }

@@ -1,7 +1,7 @@
 //! `user`: users, their passwords and their roles. As in etcd's etcdctl, `--command-timeout` does not apply.
 
 use clap::ArgMatches;
-use cmdline::fail::{Failure, Result};
+use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::out;
 use cmdline::spec::CommandSpec;
@@ -63,13 +63,15 @@ pub async fn delete(matches: &ArgMatches) -> Result<()> {
     let response = session.client.user_delete(&user).await;
     // A missing user may have been deleted by a command that was interrupted here.
     let is_gone = response.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::UserNotFound);
-    if is_gone
-        && let Err(error) = crate::folder::record_revocations(session.certificate.as_ref(), &session.client).await
-    {
-        cmdline::out::warning(&format!(
-            "the admin folder may lack revocations that a restore needs ({error}); repeat this command"
-        ));
-    }
+    let recorded = match is_gone {
+        true => crate::folder::record_revocations(session.certificate.as_ref(), &session.client).await,
+        false => Ok(()),
+    };
+    recorded.map_err(|error| {
+        let text = "the user is deleted, but the admin folder may lack revocations that a restore needs";
+        Failure::new(Exit::Error, format!("{text} ({error}); repeat this command"))
+    })?;
+
     session.style.show(&Answer::AuthChange(AuthChange::UserDeleted(user), response?.header))
 }
 

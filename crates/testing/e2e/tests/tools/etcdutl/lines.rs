@@ -93,7 +93,6 @@ fn help_and_misuse() {
         "migrate --data-dir x --target-version 3.4",
         "migrate --data-dir x --target-version 3.7",
         "completion",
-        "completion foo",
         "--timeout 5 version",
     ] {
         same(&files, line);

@@ -65,7 +65,7 @@ async fn moving_the_log_and_exporting() {
 
     let member = &mut cluster.members[0];
     member.terminate().await;
-    let migrated = page.run("etcdutl migrate --data-dir m1 --target-version 3.6").await;
+    let migrated = page.try_run("etcdutl migrate --data-dir m1 --target-version 3.6").await.expect_err("it fails");
     assert!(migrated.contains("nothing was changed") && !migrated.contains("up-to-date"), "{migrated}");
     page.run(advised(&migrated, "export")).await;
     // This is the state before the last step of an export.
