@@ -12,6 +12,7 @@ pub(crate) mod arguments;
 pub mod file;
 pub mod help;
 pub mod hint;
+pub(crate) mod ignored;
 pub mod table;
 pub mod value;
 mod values;

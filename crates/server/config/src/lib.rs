@@ -8,7 +8,6 @@
 mod banner;
 mod flags;
 mod gates;
-mod guards;
 mod parse;
 mod settings;
 mod value_error;

@@ -1,8 +1,10 @@
 //! Turns the command line, the environment and the configuration file into an [`Action`].
 
-use crate::flags::table::{FLAGS, Status, variable_of};
+mod guards;
+
+use crate::flags::ignored::Ignored;
+use crate::flags::table::{FLAGS, Status};
 use crate::flags::{Read, Value, Values, args, file, help, hint};
-use crate::guards::{self, Ignored};
 use crate::settings::{Config, host};
 use std::collections::BTreeMap;
 use telemetry::logging::{Level, Record};
@@ -90,7 +92,7 @@ pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: 
     let mut values = Values { given: split.given, is_from_file: false, host: None };
     let mut before = read_environment(environment, &mut values)?;
     before.append(&mut records);
-    match configure(values, &misspelt_guards(environment), read, &mut before) {
+    match configure(values, &guards::misspelt(environment), read, &mut before) {
         Ok(config) => Ok(Action::Run(Box::new(config), before)),
         Err(message) => Err(Exit::refused(before, message)),
     }
@@ -108,31 +110,9 @@ fn configure(
         values.host = os::default_address(|path| read(path).ok());
     }
 
-    let config = Config::new(&values, read, records)?;
+    let config = Config::new(&values, read, records).map_err(|error| guards::explain(error, ignored))?;
     guards::check(&config, &values, ignored)?;
     Ok(config)
-}
-
-/// The guards that unknown variables probably mean.
-fn misspelt_guards(environment: &[(String, String)]) -> Vec<Ignored> {
-    let unknown = environment.iter().filter(|(name, _)| !FLAGS.iter().any(|flag| flag.has_variable(name)));
-    let guard = |(name, value): &(String, String)| {
-        let flag = guards::intended("", name.strip_prefix("ETCD_")?)?;
-        Ignored::new(flag, value, format!("rename {name} to {}", variable_of(flag.name)))
-    };
-    unknown.filter_map(guard).collect()
-}
-
-/// The guards among the flags and variables beside a configuration file.
-fn guards_beside_file(given: &BTreeMap<&'static str, Value>, environment: &[(String, String)]) -> Vec<Ignored> {
-    let remedy = "set it in the configuration file, or remove its flag or variable";
-    let mut ignored = Vec::new();
-    for flag in FLAGS {
-        let variables = environment.iter().filter(|(name, _)| flag.has_variable(name)).map(|(_, text)| text.clone());
-        let values = given.get(flag.name).map(Value::to_string).into_iter().chain(variables);
-        ignored.extend(values.filter_map(|value| Ignored::new(flag, &value, remedy.to_owned())));
-    }
-    ignored
 }
 
 /// The path of the configuration file. An empty string means unset.
@@ -161,7 +141,7 @@ fn from_file(
         }
     }
     records.append(&mut settings.records);
-    settings.ignored.extend(guards_beside_file(&given, environment));
+    settings.ignored.extend(guards::beside_file(&given, environment));
     match configure(settings.values.clone(), &settings.ignored, read, &mut records) {
         Ok(config) => Ok(Action::Run(Box::new(config), records)),
         Err(message) => Err(Exit::refused(records, settings.locate(&message))),

@@ -11,10 +11,10 @@ mod scalar;
 mod spacing;
 mod yaml;
 
+use super::ignored::{Ignored, intended};
 use super::table::{FILE_ONLY, FLAGS, Flag, keys};
 use super::value::{Kind, Value};
 use super::{Values, arguments, hint};
-use crate::guards::{self, Ignored};
 use crate::value_error::ValueError;
 pub use read::{Read, read};
 
@@ -102,8 +102,6 @@ impl Settings {
         }
 
         let mut replaced = Vec::new();
-        // A key that lacks its indentation follows its section.
-        let mut above = section.to_owned();
         for (number, entry) in entries.iter().enumerate() {
             let key = format!("{section}{}", entry.key);
             let winner = winners[&entry.key.to_ascii_lowercase()];
@@ -114,9 +112,7 @@ impl Settings {
                 {
                     replaced.extend(value(flag, &entry.node).ok().flatten().map(|value| (flag, value)));
                 }
-                if let Tree::Map(_) = entry.node.value {
-                    self.note_ignored(section, entry);
-                }
+                self.note_ignored(section, entry);
                 if !key.eq_ignore_ascii_case("archive-recipient") {
                     self.warn("duplicate key in the configuration file", entry.line, &key, &advice);
                 }
@@ -129,21 +125,17 @@ impl Settings {
                     Tree::Scalar { text, .. } if scalar::is_null(text) => {}
                     _ => return Err((entry.line, format!("{key}: it is a section; {}", section_hint(&inner)))),
                 }
-                above = inner;
                 continue;
             }
             match FLAGS.iter().chain(FILE_ONLY).find(|flag| keys(flag).any(|known| known.eq_ignore_ascii_case(&key))) {
-                Some(flag) => {
-                    section.clone_into(&mut above);
-                    self.set(flag, key, entry)?;
-                }
+                Some(flag) => self.set(flag, key, entry)?,
                 None => {
                     if let ("proxy", Tree::Scalar { text, .. }) = (key.as_str(), &entry.node.value)
                         && let Some(refusal) = hint::refuse_proxy(text)
                     {
                         return Err((entry.line, format!("{key}: {refusal}")));
                     }
-                    self.note_ignored(&above, entry);
+                    self.note_ignored(section, entry);
                     self.warn_unknown(&key, entry);
                 }
             }
@@ -175,21 +167,25 @@ impl Settings {
         Ok(())
     }
 
-    /// Looks for guards in an entry that is not read, and one level below it.
+    /// Looks for guards in an entry that is not read. `section` may be misspelt.
     fn note_ignored(&mut self, section: &str, entry: &Entry) {
-        let (section, entries) = match &entry.node.value {
-            Tree::Map(entries) => (format!("{}.", entry.key.to_ascii_lowercase()), &entries[..]),
-            _ => (section.to_owned(), std::slice::from_ref(entry)),
-        };
+        if let Tree::Map(entries) = &entry.node.value {
+            let inner = format!("{section}{}.", entry.key.to_ascii_lowercase());
+            return entries.iter().for_each(|entry| self.note_ignored(&inner, entry));
+        }
 
-        self.ignored.extend(entries.iter().filter_map(|entry| {
-            let flag = guards::intended(&section, &entry.key)?;
+        let mut flags = intended(&entry.key);
+        if flags.len() > 1 && (section.starts_with("peer") || section.starts_with("client")) {
+            flags.retain(|flag| flag.name.starts_with("peer") == section.starts_with("peer"));
+        }
+
+        self.ignored.extend(flags.into_iter().filter_map(|flag| {
             let value = value(flag, &entry.node).ok()??.to_string();
             let place = match keys(flag).next()?.split_once('.') {
-                Some((section, key)) => format!("{key}, indented below the only {section}:"),
-                None => format!("{}, without indentation", flag.name),
+                Some((section, key)) => format!("{key} once, indented in the section {section}"),
+                None => format!("{} once, without indentation", flag.name),
             };
-            Ignored::new(flag, &value, format!("remove line {}, or write it as {place}", entry.line))
+            Ignored::new(flag, &value, format!("remove line {}, and write {place}", entry.line))
         }));
     }
 

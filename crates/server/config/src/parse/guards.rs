@@ -3,61 +3,50 @@
 //! etcd ignores misplaced and misspelt settings, and all flags beside a configuration file. Most of those only cause a
 //! warning here.
 
-use crate::flags::table::{FLAGS, Flag, keys};
-use crate::flags::{Values, hint};
+use crate::flags::ignored::{Ignored, intended};
+use crate::flags::table::{FLAGS, variable_of};
+use crate::flags::{Value, Values};
 use crate::settings::{Config, Side};
+use std::collections::BTreeMap;
 use syntax::Url;
 
-/// The flags that restrict who is served.
-const GUARDS: [&str; 14] = [
-    "client-cert-auth",
-    "trusted-ca-file",
-    "client-crl-file",
-    "client-cert-allowed-cn",
-    "client-cert-allowed-hostname",
-    "peer-client-cert-auth",
-    "peer-trusted-ca-file",
-    "peer-crl-file",
-    "peer-cert-allowed-cn",
-    "peer-cert-allowed-hostname",
-    "initial-auth",
-    "initial-root-password-file",
-    "cors",
-    "host-whitelist",
-];
-
-/// One of those flags, with a restricting value that has no effect.
-pub(crate) struct Ignored {
-    flag: &'static Flag,
-    /// Where the value is, and what to do.
-    remedy: String,
+/// The guards that unknown variables probably mean.
+pub(super) fn misspelt(environment: &[(String, String)]) -> Vec<Ignored> {
+    let unknown = environment.iter().filter(|(name, _)| !FLAGS.iter().any(|flag| flag.has_variable(name)));
+    let guard = |(name, value): &(String, String)| {
+        let flag = *intended(name.strip_prefix("ETCD_")?).first()?;
+        Ignored::new(flag, value, format!("rename {name} to {}", variable_of(flag.name)))
+    };
+    unknown.filter_map(guard).collect()
 }
 
-impl Ignored {
-    /// `None` unless the flag is a guard, and `value` turns it on.
-    pub fn new(flag: &'static Flag, value: &str, remedy: String) -> Option<Ignored> {
-        let is_off = ["", "*", "0", "f", "false", "n", "no", "off"].contains(&value.trim().to_lowercase().as_str());
-        (GUARDS.contains(&flag.name) && !is_off).then_some(Ignored { flag, remedy })
+/// The guards among the flags and variables beside a configuration file.
+pub(super) fn beside_file(given: &BTreeMap<&'static str, Value>, environment: &[(String, String)]) -> Vec<Ignored> {
+    let remedy = "set it in the configuration file, or remove its flag or variable";
+    let mut ignored = Vec::new();
+    for flag in FLAGS {
+        let variables = environment.iter().filter(|(name, _)| flag.has_variable(name)).map(|(_, text)| text.clone());
+        let values = given.get(flag.name).map(Value::to_string).into_iter().chain(variables);
+        ignored.extend(values.filter_map(|value| Ignored::new(flag, &value, remedy.to_owned())));
+    }
+
+    ignored.extend(misspelt(environment).into_iter().map(|it| Ignored { remedy: remedy.to_owned(), ..it }));
+    ignored
+}
+
+/// Adds the first ignored guard to the error of an invalid configuration, because it may be the cause.
+pub(super) fn explain(error: String, ignored: &[Ignored]) -> String {
+    match ignored.first() {
+        Some(Ignored { flag, remedy }) => format!("{error}. Also, {} is ignored: {remedy}", flag.name),
+        None => error,
     }
 }
 
-/// The flag that an unknown name probably means. `section` is the one that precedes or contains it, with its dot.
-pub(crate) fn intended(section: &str, name: &str) -> Option<&'static Flag> {
-    let name = name.trim_start_matches('-').to_ascii_lowercase().replace('_', "-");
-    let spellings = |flag: &Flag| keys(flag).filter_map(|key| key.strip_prefix(section)).collect::<Vec<_>>();
-    let guards = || FLAGS.iter().filter(|flag| GUARDS.contains(&flag.name));
-
-    let exact = FLAGS.iter().find(|flag| spellings(flag).contains(&name.as_str()));
-    exact.or_else(|| FLAGS.iter().find(|flag| flag.name == name)).or_else(|| {
-        let closest = hint::closest(&name, guards().flat_map(spellings).chain(GUARDS))?;
-        intended(section, closest)
-    })
-}
-
 /// Fails if one of the `ignored` settings would refuse someone whom `config` serves.
-pub(crate) fn check(config: &Config, values: &Values, ignored: &[Ignored]) -> Result<(), String> {
+pub(super) fn check(config: &Config, values: &Values, ignored: &[Ignored]) -> Result<(), String> {
     let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
     let has_client_tls = clients.into_iter().flatten().any(Url::is_secure);
+    let has_plain_clients = clients[..2].iter().copied().flatten().any(|url| !url.is_secure());
     let has_peer_tls = config.listen_peer_urls.iter().any(Url::is_secure);
     let security = &config.security;
 
@@ -66,7 +55,7 @@ pub(crate) fn check(config: &Config, values: &Values, ignored: &[Ignored]) -> Re
             !values.boolean("initial-auth") && config.auth.initial_root_password.is_none()
         }
         "cors" => config.cors.is_empty(),
-        "host-whitelist" => config.host_whitelist.is_empty(),
+        "host-whitelist" => has_plain_clients && config.host_whitelist.is_empty(),
         _ if name.starts_with("peer-") => has_peer_tls && lacks(&security.peers, name),
         _ => has_client_tls && lacks(&security.clients, name),
     };
@@ -78,7 +67,7 @@ pub(crate) fn check(config: &Config, values: &Values, ignored: &[Ignored]) -> Re
         let has_names = !side.allowed_names.is_empty() || !side.allowed_hosts.is_empty();
         if has_tls && has_names && !side.needs_certificate && side.authorities.is_none() {
             return Err(format!(
-                "the allowed names of certificates have no effect, because none is requested: add --{}trusted-ca-file",
+                "the allowed names of certificates have no effect, because none is requested: also set {}trusted-ca-file",
                 side.prefix
             ));
         }
@@ -131,6 +120,11 @@ mod tests {
             (format!("peer-client-cert-auth: true\n{PEER}"), "peer-client-cert-auth"),
             (format!("client-transport-security:\n{AUTHORITY}{CLIENT}"), "trusted-ca-file"),
             (format!("{CLIENT}security:\n{AUTHORITY}"), "trusted-ca-file"),
+            (format!("{CLIENT}{AUTHORITY}{PEER}name: m1\ntrusted-ca-file: ca"), "peer-trusted-ca-file"),
+            (format!("{CLIENT}{PEER}peer_transport_security:\n{AUTHORITY}"), "peer-trusted-ca-file"),
+            (format!("{CLIENT}  ca-file: ca"), "trusted-ca-file"),
+            (format!("{CLIENT}{AUTHORITY}  trusted-ca-file:"), "trusted-ca-file"),
+            (format!("{CLIENT}  clients:\n    tls:\n      client-cert-auth: true"), "client-cert-auth"),
             ("inital-auth: true".to_owned(), "initial-auth"),
         ] {
             let refusal = refusal("--config-file=f", &file).unwrap_or_default();
@@ -144,7 +138,7 @@ mod tests {
             "client-cert-auth: true\ntrusted-ca-file: ca".to_owned(),
             format!("{CLIENT}client-cert-auth: false\ntrusted-ca-file: ''"),
             format!("{CLIENT}{AUTHORITY}client-cert-auth: true\ntrusted-ca-file: ca\nclient-cert-file: c"),
-            format!("{CLIENT}  client-cert-auth: true\n  client-cert-auth: false"),
+            format!("{CLIENT}{AUTHORITY}{AUTHORITY}host_whitelist: [a]"),
         ] {
             assert_eq!(refusal("--config-file=f", &file), None, "{file}");
         }
@@ -157,13 +151,16 @@ mod tests {
         for (words, text) in [
             ("--config-file=f --client-cert-auth".to_owned(), "set it in the configuration file"),
             ("--config-file=f ETCD_TRUSTED_CA_FILE=ca".to_owned(), "set it in the configuration file"),
+            ("--config-file=f ETCD_CA_FILE=ca".to_owned(), "set it in the configuration file"),
+            (format!("{tls} --initial-auth ETCD_CLIENT_CERTAUTH=true"), "Also, client-cert-auth is ignored"),
             (format!("{tls} ETCD_TRUSTED_CAFILE=ca"), "rename ETCD_TRUSTED_CAFILE to ETCD_TRUSTED_CA_FILE"),
-            (format!("{tls} --client-cert-allowed-cn=app"), "add --trusted-ca-file"),
+            (format!("{tls} --client-cert-allowed-cn=app"), "also set trusted-ca-file"),
         ] {
             let refusal = refusal(&words, CLIENT).unwrap_or_default();
             assert!(refusal.contains(text), "{words}: {refusal}");
         }
 
+        assert_eq!(refusal(&format!("{tls} ETCD_PORT=tcp://10.0.0.1:2379 ETCD_CERT=c ETCD_CORES=2"), ""), None);
         assert_eq!(refusal("--config-file=f --client-cert-auth", &format!("{CLIENT}{AUTHORITY}")), None);
     }
 }
