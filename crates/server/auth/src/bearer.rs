@@ -4,7 +4,7 @@
 //! therefore carries a stamp of the password with which it was obtained.
 
 use aws_lc_rs::digest::{SHA256, digest};
-use store::auth::{Auth, Caller};
+use store::auth::{Auth, Caller, Operation};
 
 /// A digest of a password's stored hash. That hash has a secret salt, so the stamp does not help to guess the password.
 pub(crate) type Stamp = [u8; 16];
@@ -27,11 +27,18 @@ impl Bearer {
         Bearer { caller, stamp: None }
     }
 
-    /// Whether the user's password may have changed since the login. Without a stamp, any change of users or roles counts.
-    pub fn is_outdated(&self, auth: &Auth) -> bool {
-        match self.stamp {
-            Some(own) => auth.user(&self.caller.user).is_none_or(|user| stamp(&user.password) != own),
-            None => self.caller.revision < auth.revision(),
+    /// Whether the user's password may have changed since the login.
+    ///
+    /// Without a stamp, any change of users or roles counts, but only for administration. It must not end the renewals of
+    /// a client that has logged in at a member of etcd.
+    pub fn is_outdated(&self, auth: &Auth, operation: Operation<'_>) -> bool {
+        match (self.stamp, operation) {
+            (_, Operation::Open) => false,
+            (Some(own), _) => auth.user(&self.caller.user).is_none_or(|user| stamp(&user.password) != own),
+            (None, Operation::Admin | Operation::GetUser(_) | Operation::GetRole(_)) => {
+                self.caller.revision < auth.revision()
+            }
+            (None, _) => false,
         }
     }
 }

@@ -158,7 +158,7 @@ impl Access<'_> {
                 let token = self.token().ok_or(Refusal::InvalidAuthToken)?;
                 let bearer = self.handle.tokens().resolve(self.flow, token, revision).await;
                 let bearer = bearer.ok_or(Refusal::InvalidAuthToken)?;
-                if !matches!(operation, Operation::Open) && bearer.is_outdated(view.auth()) {
+                if bearer.is_outdated(view.auth(), operation) {
                     return Err(Refusal::AuthOldRevision);
                 }
                 bearer.caller
