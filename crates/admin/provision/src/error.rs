@@ -396,11 +396,7 @@ impl fmt::Display for Warning {
                 list(roles)
             ),
             Warning::PrefixOnlyChecked => out.write_str("the user keeps its roles, so it is not limited to --prefix"),
-            Warning::ShortRetention(period) => write!(
-                out,
-                "the archive keeps only {}. The unit m means minutes, and mo means months",
-                duration(period.as_secs_f64())
-            ),
+            Warning::ShortRetention(period) => write!(out, "the archive keeps only {}", duration(period.as_secs_f64())),
             Warning::AuthDisabled => out
                 .write_str("authentication is disabled, so every client may do everything; run `etcdctl auth enable`"),
             Warning::OpenPrefix(prefix) => {

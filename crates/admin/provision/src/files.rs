@@ -13,6 +13,7 @@ pub const PUBLIC: u32 = 0o644;
 
 /// Each folder has private keys, so this file keeps Git from staging any part of it.
 const GITIGNORE: &str = ".gitignore";
+const IGNORE_ALL: &str = "# This folder has private keys.\n*\n";
 
 pub fn failed(action: &'static str, path: &Path) -> impl Fn(io::Error) -> Error {
     move |source| Error::File { action, path: path.to_owned(), source }
@@ -47,16 +48,14 @@ pub fn create_folder<T>(path: &Path, fill: impl FnOnce() -> Result<T>) -> Result
     let _lock = lock(path)?;
     check_unused(path)?;
 
-    write(&path.join(GITIGNORE), "# This folder has private keys.\n*\n", PUBLIC).and_then(|()| fill()).inspect_err(
-        |_| {
-            for entry in fs::read_dir(path).into_iter().flatten().flatten() {
-                let _ = fs::remove_dir_all(entry.path()).or_else(|_| fs::remove_file(entry.path()));
-            }
-            if !existed {
-                let _ = fs::remove_dir(path);
-            }
-        },
-    )
+    write(&path.join(GITIGNORE), IGNORE_ALL, PUBLIC).and_then(|()| fill()).inspect_err(|_| {
+        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+            let _ = fs::remove_dir_all(entry.path()).or_else(|_| fs::remove_file(entry.path()));
+        }
+        if !existed {
+            let _ = fs::remove_dir(path);
+        }
+    })
 }
 
 /// Keeps Git from staging a secret file outside the folders.
@@ -90,8 +89,9 @@ pub fn check_new_folder(path: &Path) -> Result<()> {
 /// Returns whether the folder exists.
 pub fn check_unused(path: &Path) -> Result<bool> {
     // `rm -r FOLDER/*` leaves the hidden file.
-    let is_used = |entry: &io::Result<fs::DirEntry>| !entry.as_ref().is_ok_and(|it| it.file_name() == GITIGNORE);
-    match fs::read_dir(path).map(|mut entries| entries.find(is_used)) {
+    let is_own =
+        |entry: &fs::DirEntry| entry.file_name() == GITIGNORE && read(&entry.path()).is_ok_and(|it| it == IGNORE_ALL);
+    match fs::read_dir(path).map(|mut entries| entries.find(|it| !it.as_ref().is_ok_and(is_own))) {
         Ok(None) => Ok(true),
         Ok(Some(_)) => Err(Error::NotEmpty(path.to_owned())),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),

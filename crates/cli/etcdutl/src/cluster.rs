@@ -194,10 +194,9 @@ fn write_identity(file: &Path, output: &Path, choices: &Choices) -> Result<Strin
     let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(file);
     created.and_then(|mut it| it.write_all(text.as_bytes()).and_then(|()| it.sync_all())).map_err(|error| {
         let reason = syntax::go::system_error(&error);
-        Failure::arguments(format!(
-            "cannot create {}: {reason}. For a key that exists, give --recipient",
-            file.display()
-        ))
+        let exists = error.kind() == std::io::ErrorKind::AlreadyExists;
+        let advice = if exists { ". To use that key, give its public key to --recipient" } else { "" };
+        Failure::arguments(format!("cannot create {}: {reason}{advice}", file.display()))
     })?;
     Ok(recipient)
 }

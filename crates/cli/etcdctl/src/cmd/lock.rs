@@ -20,6 +20,7 @@ use crate::process::{ended, not_started};
 const TTL: Flag = Flag::new("ttl", Kind::Int, "10", "timeout for session");
 /// Replaces a TTL that is not positive. This is the default of Go's sessions, not of the flag.
 const DEFAULT_SESSION_TTL: i64 = 60;
+const AFTER_SUCCESS: &str = "the command has succeeded, but the release of its lock has failed";
 const EXPIRED: &str = "mutex: session is expired";
 
 /// The command.
@@ -39,7 +40,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let held = hold(&session, &mut signals, &waiter, program).await;
     // If both fail, the first error is more useful than the error from releasing the lock.
     let left = leave(waiter, &mut signals).await;
-    held.and(left)
+    held.and(left.map_err(|failure| if program.is_empty() { failure } else { failure.because(AFTER_SUCCESS) }))
 }
 
 async fn hold(session: &Session, signals: &mut Signals, waiter: &Waiter, program: &[Vec<u8>]) -> Result<()> {

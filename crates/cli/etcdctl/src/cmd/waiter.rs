@@ -61,7 +61,7 @@ pub async fn leave(waiter: Waiter, signals: &mut Signals) -> Result<()> {
     };
 
     log_loss(&waiter, loss);
-    Err(Failure::new(Exit::Error, "the lock or leadership was lost before its release; another client may have had it"))
+    Err(Failure::new(Exit::Error, "the lock or leadership was lost, so another client may have had it"))
 }
 
 /// The timeout is the TTL, after which the key expires anyway. A signal shortens the timeout, and a second signal cancels

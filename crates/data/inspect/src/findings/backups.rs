@@ -34,8 +34,7 @@ pub(super) fn short_retention(cluster: &Cluster<'_>) -> Vec<Finding> {
 
     let summary = "the archive keeps less than a day".to_owned();
     let evidence = format!("an archiver has a retention of {}", duration(seconds as f64));
-    let advice = "Unless you want that, raise --archive-retain or the archiver's --retain. The unit m means minutes, and mo \
-                  means months. Then check the archive";
+    let advice = "Unless you want that, raise --archive-retain or the archiver's --retain. Then check the archive";
     vec![finding("short-retention", Note, summary, evidence, (advice, "etcdutl archive list LOCATION"))]
 }
 

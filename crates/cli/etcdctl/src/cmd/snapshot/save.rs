@@ -72,14 +72,10 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
     cancellation.set_timeout(session.given_timeout(matches));
     let version = download(&session, endpoint, &mut part, &mut cancellation).await?;
-    if let Some(doubt) = &doubt
-        && let Some(kept) = part.keep_better_target(doubt.kind == Kind::LearnerOfEtcd)?
-    {
-        log::line(
-            "warn",
-            "the existing file may have later changes, and is kept",
-            &[("path", &kept.display().to_string())],
-        );
+    let kept = doubt.as_ref().map(|doubt| part.keep_better_target(doubt.kind == Kind::LearnerOfEtcd));
+    let kept = kept.transpose()?.flatten().map(|path| path.display().to_string());
+    if let Some(path) = &kept {
+        log::line("warn", "the existing file may have later changes, and is kept", &[("path", path)]);
     }
     part.finish()?;
     log::line("info", "saved", &[("path", &shown)]);
@@ -91,10 +87,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
              has. If there is a healthy voter, save its snapshot under another name"
         );
         if !is_accepted {
-            return Err(Failure::new(
-                Exit::Error,
-                format!("{text}. It is saved at {shown}; --allow-stale accepts that"),
-            ));
+            let earlier = kept.map(|path| format!(", and the earlier file is now {path}")).unwrap_or_default();
+            let text = format!("{text}. It is saved at {shown}{earlier}. To accept it, give --allow-stale");
+            return Err(Failure::new(Exit::Error, text));
         }
         log::line("warn", &text, &[]);
     }

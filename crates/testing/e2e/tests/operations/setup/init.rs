@@ -60,6 +60,10 @@ async fn git_stages_no_key() {
     setup.admin(commands).await;
 
     assert_eq!(setup.page.run("git -C tree add .; git -C tree ls-files").await, ".gitignore\nnotes\n");
+
+    let init = "etcdutl cluster init --output tree/new m1=127.0.0.1";
+    setup.page.run(&format!("rm -r tree/new/*; {init}; rm -r tree/new/*; echo mine >tree/new/.gitignore")).await;
+    setup.refused(init, "not empty").await;
 }
 
 #[tokio::test]
