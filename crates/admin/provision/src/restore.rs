@@ -280,11 +280,14 @@ impl<'a> Layout<'a> {
 
     fn write_admin(&self, backup: &Backup<'_>) -> Result<Admin> {
         let (path, urls) = (self.output.join("admin"), self.hosts.iter().map(Host::client_url).collect::<Vec<_>>());
-        let Some(old) = self.admin else {
-            let common =
-                texts::common(&backup.token, &Choices { archive: backup.archive.clone(), ..Choices::default() });
-            let common = restored(Settings::parse(&path.join("common.yaml"), common)?, backup)?;
-            let admin = Admin::create(path, common.text(), None)?;
+        // A rehearsal gets authorities of its own, so that its keys open nothing in the original.
+        let Some(old) = self.admin.filter(|_| !self.is_rehearsal) else {
+            let choices = Choices { archive: backup.archive.clone(), ..Choices::default() };
+            let default = || Settings::parse(&path.join("common.yaml"), texts::common(&backup.token, &choices));
+            let common = restored(self.admin.map_or_else(default, Admin::common)?, backup)?;
+
+            let mut admin = Admin::create(path, common.text(), None)?;
+            admin.is_plain = self.admin.map_or(admin.is_plain, |old| old.is_plain);
             return issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None).map(|_| admin);
         };
         let keeps_peers = old.has_shared_keys()?;
@@ -302,8 +305,7 @@ impl<'a> Layout<'a> {
             old.is_plain || self.folders.iter().any(|it| !it.is_client() && has_plain_certificate(&it.path));
         issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None)?;
         admin.record(|ledger| self.add_revocations(ledger))?;
-        // The old hosts and those of a rehearsal must not reach each other's peer ports. With shared keys, a rotation
-        // is needed for that.
+        // The old hosts must not reach the new peer ports. With shared keys, a rotation is needed for that.
         if !keeps_peers {
             let issuer = Issuer::generate(&issuer_file(&path, "peer"), &authority_name("peer"), None)?;
             write_authority(&path, "peer", &issuer, &issuer.added_to(b""))?;
@@ -327,7 +329,7 @@ impl<'a> Layout<'a> {
 
     /// Copies the folders of the applications. `users` are those of the restored cluster.
     fn copy_clients(&self, admin: &Admin, users: &[Vec<u8>], warn: Warn<'_>) -> Result<()> {
-        let Some(old) = self.admin else { return Ok(()) };
+        let Some(old) = self.admin.filter(|_| !self.is_rehearsal) else { return Ok(()) };
         let (urls, ledger) = (admin.endpoints()?, admin.ledger()?);
         for Folder { path, holder, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
             if ledger.is_revoked(holder) {
@@ -341,7 +343,7 @@ impl<'a> Layout<'a> {
                 return Err(Error::Argument(format!("{} is the folder of an application; rename it", path.display())));
             }
             copy_files(path, &folder, &|_| true)?;
-            // A tunnel or a load balancer still leads to the old cluster, which a rehearsal must not change.
+            // A tunnel or a load balancer still leads to the old cluster.
             set_endpoints(&folder, &urls)?;
         }
         Ok(())

@@ -79,7 +79,9 @@ pub fn restored(
 pub fn rehearsal(output: &Path, hosts: &[Host], folders: &[PathBuf]) -> Result<()> {
     out::prose(&format!(
         "\nWrote {}, for a rehearsal. Keep applications on the original cluster.\n\
-         Its folders have all data and give full access. Keep them private.\nThe copy makes no backup.\n\n{}\n\n\
+         Its folders have all data. Keep them private.\n\
+         The copy makes no backup, and has authorities of its own. To try an application, give it a folder with \
+         `etcdutl cluster add-client NAME --keep-roles`.\n\n{}\n\n\
          Afterwards, stop these members, and delete their folders here and on the hosts.",
         output.display(),
         start(output, hosts, folders),
