@@ -77,8 +77,25 @@ pub async fn remove(matches: &ArgMatches) -> Result<()> {
     let typed = argument(matches)?;
     let session = Session::open(matches).await?;
     let id = id(&session, &typed).await?;
+    let host = generated_host(&session, id).await;
+
     let response = session.timed().member_remove(id).await?;
+    if let Some(host) = host {
+        out::warning(&format!(
+            "the member's host still has access to all keys at the peer ports. Unless it is to join again, revoke it with \
+             `etcdutl cluster remove-member {host}`"
+        ));
+    }
     session.style.show(&Answer::MemberRemove(id, response))
+}
+
+/// The name of a member's host as a word for a shell, in a cluster of `etcdutl cluster init`.
+async fn generated_host(session: &Session, id: u64) -> Option<String> {
+    crate::folder::of(session.certificate.as_ref())?;
+
+    let listed = session.timed().member_list(MemberListRequest { linearizable: false }).await;
+    let member = listed.into_iter().flat_map(|it| it.members).find(|it| it.id == id && !it.name.is_empty());
+    Some(member.map_or("NAME".to_owned(), |it| syntax::shell_operand(it.name.as_bytes())))
 }
 
 /// `member update`

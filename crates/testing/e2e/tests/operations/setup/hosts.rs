@@ -159,3 +159,17 @@ async fn a_new_host_revokes_an_earlier_one_of_its_name_and_is_removed_with_one_c
     assert_eq!(setup.admin("etcdctl member list").await.lines().count(), 1);
     probe::expect_refused(port, &super::pair_of(setup.peer_tls(1)), "revoked").await;
 }
+
+#[tokio::test]
+async fn a_removal_with_etcdctl_names_the_command_that_revokes_the_host() {
+    let setup = Setup::start("revoke-advice", 3, "").await;
+
+    // A member refuses a removal until it has been connected for some seconds.
+    let remove = async || setup.page.try_run(". cluster/admin/env; etcdctl member remove m3").await.ok();
+    let output = testkit::until("the removal", remove).await;
+    let advised = output.split('`').nth(1).expect("a command");
+    assert_eq!(advised, "etcdutl cluster remove-member m3");
+
+    setup.admin(advised).await;
+    assert!(setup.admin("etcdctl role list").await.contains("quorate/revoked/"));
+}
