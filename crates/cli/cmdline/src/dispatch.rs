@@ -95,7 +95,7 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &Ar
                 out::disable_decoration();
             }
             let words: Vec<Vec<u8>> = line.into_iter().map(OsString::into_encoded_bytes).collect();
-            misread::command(program.global, &path, &words, &matches).iter().for_each(|text| out::warning(text));
+            misread::command(program.global, &path, &words, &matches)?.iter().for_each(|text| out::warning(text));
             run(&path, &matches)
         }
     }

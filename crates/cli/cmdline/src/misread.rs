@@ -1,10 +1,12 @@
-//! Warnings about input that etcd's tools silently read differently than it was probably meant.
+//! Input that etcd's tools silently read differently than it was probably meant.
 //!
-//! Scripts may depend on that reading, so it is kept. A warning must never repeat a value or a password.
+//! It is refused if that reading can change the result, and causes a warning otherwise. No message may repeat a value or a
+//! password.
 
 use clap::ArgMatches;
 
 use crate::cli::is_switch;
+use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::spec::{CommandSpec, arguments};
 
@@ -12,30 +14,46 @@ use crate::spec::{CommandSpec, arguments};
 pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// The warnings for a command line. `matches` is the result of parsing `words` with these global flags.
-pub fn command(global: &[Flag], path: &[&'static CommandSpec], words: &[Vec<u8>], matches: &ArgMatches) -> Vec<String> {
-    let mut warnings = Vec::new();
+///
+/// # Errors
+/// If a switch would be turned on by `false`, or a word would be dropped or taken for a key.
+pub fn command(
+    global: &[Flag],
+    path: &[&'static CommandSpec],
+    words: &[Vec<u8>],
+    matches: &ArgMatches,
+) -> Result<Vec<String>> {
     let given = arguments(matches).len();
+    let name = path.iter().map(|spec| spec.name()).collect::<Vec<_>>().join(" ");
+    let takes_keys = ["get", "del", "watch", "put"].contains(&name.as_str());
     // In `get --prefix true`, the word is the key.
-    let is_key = given == 1 && path.last().is_some_and(|spec| ["get", "del", "watch"].contains(&spec.name()));
+    let is_key = given == 1 && takes_keys;
+
+    let mut warnings = Vec::new();
     for pair in words.windows(2).take_while(|pair| pair[0] != b"--" && !is_key) {
         if is_switch(global, path, &pair[0]) && matches!(&pair[1][..], b"true" | b"false") {
             let [flag, value] = [&pair[0], &pair[1]].map(|word| String::from_utf8_lossy(word));
-            warnings.push(format!(
+            let text = format!(
                 "`{flag} {value}` turns the flag on, and `{value}` is a separate argument. To set the flag, write \
                  `{flag}={value}`"
-            ));
+            );
+            if value == "false" || takes_keys {
+                return Err(Failure::arguments(format!("{text}. For an argument, write `--` before it")));
+            }
+            warnings.push(text);
         }
     }
-    if let Some((count, advice)) = path.last().and_then(|spec| spec.reads)
-        && given > count
-    {
-        let name = path.iter().map(|spec| spec.name()).collect::<Vec<_>>().join(" ");
-        warnings.push(match count {
-            0 => format!("`{name}` ignores all arguments. {advice}"),
-            _ => format!("`{name}` has {given} arguments, and ignores those after the first {count}. {advice}"),
-        });
+
+    match path.last().and_then(|spec| spec.reads).filter(|(count, _)| given > *count) {
+        None => {}
+        Some((0, advice)) => warnings.push(format!("`{name}` ignores all arguments. {advice}")),
+        Some((count, advice)) => {
+            return Err(Failure::arguments(format!(
+                "`{name}` has {given} arguments, but takes at most {count}. {advice}"
+            )));
+        }
     }
-    warnings
+    Ok(warnings)
 }
 
 /// The warning for a password with invisible characters from the file that it was read from.

@@ -54,7 +54,7 @@ impl CommandSpec {
         self
     }
 
-    /// Declares that arguments after the first `count` are ignored, as in etcd. They cause a warning with the advice.
+    /// Declares that arguments after the first `count` are not read. The message about them has the advice.
     pub const fn reading(mut self, count: usize, advice: &'static str) -> Self {
         self.reads = Some((count, advice));
         self

@@ -70,18 +70,16 @@ pub fn warn_about(password: &str) {
     misread::password(password).into_iter().for_each(out::warning);
 }
 
-/// Reads a line without a prompt, and returns its first word, like Go's `Scanf("%s")`.
+/// Reads a line without a prompt, and returns its only word. etcd's etcdctl would drop further ones.
 pub fn read_word() -> Result<String> {
     let line = line(&mut std::io::stdin().lock().take(INPUT_BYTES_MAX), Interrupt::IsData)?;
     let line = text(line.unwrap_or_default())?;
-    let mut words = line.split_whitespace();
-    let first = words.next().unwrap_or_default();
-    if first.is_empty() {
-        out::warning("the password is empty. With --interactive=false, it is the first word of standard input");
-    } else if words.next().is_some() {
-        out::warning("the password is only the first word of the input. For one with spaces, omit --interactive=false");
+
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [word] => Ok(word.to_owned()),
+        [] => Err(Failure::arguments("the password is empty. With --interactive=false, standard input must have it")),
+        _ => Err(Failure::arguments("the password has several words. For one with spaces, omit --interactive=false")),
     }
-    Ok(first.to_owned())
 }
 
 fn text(line: Vec<u8>) -> Result<String> {

@@ -2,8 +2,7 @@
 
 use syntax::go::quote::unquote_prefix;
 
-const UNMATCHED: &str =
-    "a quote without a closing quote is skipped. Close it, or put the word in the other kind of quotes";
+const UNMATCHED: &str = "a quote is not closed. Close it, or put the word in the other kind of quotes";
 const ADJACENT: &str = "a closing quote ends the word, unlike in a shell. Put the whole word in one pair of quotes";
 const TYPOGRAPHIC: &str = "typographic quotes are part of the word. To quote it, use \" or '";
 

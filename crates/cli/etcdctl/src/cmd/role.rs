@@ -4,7 +4,6 @@ use bytes::Bytes;
 use clap::ArgMatches;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
-use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
 use cmdline::text::{names, utf8};
 use proto::authpb::{Permission, permission};
@@ -110,13 +109,13 @@ pub async fn revoke_permission(matches: &ArgMatches) -> Result<()> {
     session.style.show(&Answer::AuthChange(change, response.header))
 }
 
-/// The key and range end of a permission. As in etcd's etcdctl, an end after an empty key is ignored.
+/// The key and range end of a permission.
 fn range(matches: &ArgMatches, key: &[u8], rest: &[Vec<u8>]) -> Result<(Bytes, Bytes)> {
     let (prefix, from_key) = (PREFIX.is_on(matches), FROM_KEY.is_on(matches));
     if key.is_empty() && !rest.is_empty() {
-        out::warning("the endkey is ignored, because the key is empty. Give the first key of the range");
+        return Err(Failure::arguments("an endkey needs a key that is not empty. Give the first key of the range"));
     }
-    let mut range_end = match rest.first().filter(|_| !key.is_empty()) {
+    let mut range_end = match rest.first() {
         Some(_) if prefix => return Err(Failure::arguments("unexpected endkey argument with --prefix flag")),
         Some(_) if from_key => return Err(Failure::arguments("unexpected endkey argument with --from-key flag")),
         None if prefix && from_key => {

@@ -68,6 +68,11 @@ fn invalid(text: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::InvalidInput, text)
 }
 
+/// The refusal of a line that etcd's etcdctl would read differently than it was meant.
+fn misread_at(line_number: usize, text: &str) -> Failure {
+    Failure::arguments(format!("line {line_number}: {text}"))
+}
+
 /// Why the conditions cannot be read.
 #[derive(Debug)]
 enum CompareError {
@@ -109,10 +114,10 @@ fn read(input: impl Read, prompt: impl Fn(&str) -> Result<()>, warn: Warn<'_>) -
     let failure = input.paragraph(operation, warn)?;
     // Only input that has arrived is inspected. The writer may keep the pipe open until it has the result.
     if !input.reader.buffer().trim_ascii().is_empty() {
-        warn(&format!("the input after line {} is ignored. {LAYOUT}", input.lines));
+        return Err(Failure::arguments(format!("there is input after the end in line {}. {LAYOUT}", input.lines)));
     }
     if compare.is_empty() && !failure.is_empty() {
-        warn(&format!("the failure requests are never executed, because there is no condition. {LAYOUT}"));
+        return Err(Failure::arguments(format!("there are failure requests, but no condition. {LAYOUT}")));
     }
     Ok(TxnRequest { compare, success, failure })
 }
@@ -128,7 +133,7 @@ impl<R: Read> Input<R> {
     /// Parses lines up to an empty one. An unterminated line counts as EOF.
     fn paragraph<T, E: From<Failure>>(
         &mut self,
-        parse: fn(&[u8], Warn<'_>) -> std::result::Result<T, E>,
+        parse: fn(&[u8], usize) -> std::result::Result<T, E>,
         warn: Warn<'_>,
     ) -> std::result::Result<Vec<T>, E> {
         let mut all = Vec::new();
@@ -145,7 +150,7 @@ impl<R: Read> Input<R> {
             }
             match line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&line).trim_ascii() {
                 [] => break,
-                line => all.push(parse(line, &mut |text| warn(&format!("line {}: {text}", self.lines)))?),
+                line => all.push(parse(line, self.lines)?),
             }
         }
         self.paragraphs += 1;
@@ -154,7 +159,7 @@ impl<R: Read> Input<R> {
 }
 
 /// `target("key") op "value"`
-fn compare(line: &[u8], warn: Warn<'_>) -> std::result::Result<Compare, CompareError> {
+fn compare(line: &[u8], line_number: usize) -> std::result::Result<Compare, CompareError> {
     let shown = String::from_utf8_lossy(line);
     let Some(open) = line.iter().position(|byte| *byte == b'(') else {
         return Err(CompareError::Malformed(shown.into_owned()));
@@ -197,7 +202,8 @@ fn compare(line: &[u8], warn: Warn<'_>) -> std::result::Result<Compare, CompareE
         }
     };
     if parts.has_more {
-        warn("the text after the condition is ignored. Write each condition on its own line; all must be true");
+        let text = "there is text after a condition. Write each condition on its own line; all must be true";
+        return Err(misread_at(line_number, text).into());
     }
     Ok(Compare {
         result: result.into(),
@@ -246,10 +252,12 @@ impl Parts {
 }
 
 /// `get`, `put` or `del`, with their flags.
-fn operation(line: &[u8], warn: Warn<'_>) -> Result<RequestOp> {
+fn operation(line: &[u8], line_number: usize) -> Result<RequestOp> {
     let shown = String::from_utf8_lossy(line);
     let (mut words, quoting) = words::split(line).ok_or_else(|| invalid("invalid syntax"))?;
-    quoting.into_iter().for_each(&mut *warn);
+    if let Some(text) = quoting {
+        return Err(misread_at(line_number, text));
+    }
     if words.len() < 2 {
         return Err(invalid(format!("invalid txn compare request: {shown}")));
     }
@@ -261,7 +269,9 @@ fn operation(line: &[u8], warn: Warn<'_>) -> Result<RequestOp> {
     let subcommands: [&'static CommandSpec; 3] = [&put::COMMAND, &get::COMMAND, &del::COMMAND];
     let spec = subcommands.into_iter().find(|spec| spec.name().as_bytes().starts_with(&name)).ok_or_else(refused)?;
     let matches = parse_alone(spec, &words).map_err(|_| refused())?;
-    misread::command(&[], &[spec], &words, &matches).iter().for_each(|text| warn(text));
+    // These commands have refusals, but no warnings.
+    misread::command(&[], &[spec], &words, &matches)
+        .map_err(|it| misread_at(line_number, &it.text.unwrap_or_default()))?;
     let request = match spec.name() {
         "put" => Request::RequestPut(put::request(&matches, Vec::new)?),
         "get" if get::DECODE.is_on(&matches) => return Err(refused()),
@@ -279,17 +289,12 @@ mod tests {
     fn comparisons() {
         for (line, target, result, union) in [
             (r#"ver("a") > "0""#, CompareTarget::Version, CompareResult::Greater, TargetUnion::Version(0)),
-            (
-                r#"create( `a`)   <   "7" and more"#,
-                CompareTarget::Create,
-                CompareResult::Less,
-                TargetUnion::CreateRevision(7),
-            ),
+            (r#"create( `a`)   <   "7""#, CompareTarget::Create, CompareResult::Less, TargetUnion::CreateRevision(7)),
             (r#"m("\x61") = "-1""#, CompareTarget::Mod, CompareResult::Equal, TargetUnion::ModRevision(-1)),
             (r#"value("a") != "x y""#, CompareTarget::Value, CompareResult::NotEqual, TargetUnion::Value("x y".into())),
             (r#"lease("a") = "1f""#, CompareTarget::Lease, CompareResult::Equal, TargetUnion::Lease(31)),
         ] {
-            let comparison = compare(line.as_bytes(), &mut |_| ()).unwrap();
+            let comparison = compare(line.as_bytes(), 1).unwrap();
             assert_eq!(comparison.target(), target, "{line}");
             assert_eq!(comparison.result(), result, "{line}");
             assert_eq!(comparison.key, "a", "{line}");
@@ -308,25 +313,25 @@ mod tests {
             (r#"ver("a") = "b""#, r#"invalid txn compare request: ver("a") = "b""#),
             (r#"ver("a") ? "3""#, r#"malformed comparison: ver("a") ? "3" (unknown operator ?)"#),
         ] {
-            let failure = Failure::from(compare(line.as_bytes(), &mut |_| ()).unwrap_err());
+            let failure = Failure::from(compare(line.as_bytes(), 1).unwrap_err());
             assert_eq!(failure, invalid(text), "{line}");
         }
     }
 
     #[test]
     fn operations() {
-        let put = operation(br#"pu a "x y" --prev-kv"#, &mut |_| ()).unwrap().request;
+        let put = operation(br#"pu a "x y" --prev-kv"#, 1).unwrap().request;
         let Some(Request::RequestPut(put)) = put else {
             panic!("no put: {put:?}");
         };
         assert_eq!((&put.value[..], put.prev_kv), (&b"x y"[..], true));
-        let get = operation(b"get --prefix 'a'", &mut |_| ()).unwrap().request;
+        let get = operation(b"get --prefix 'a'", 1).unwrap().request;
         let Some(Request::RequestRange(get)) = get else {
             panic!("no range: {get:?}");
         };
         assert_eq!(get.range_end, "b");
-        assert!(operation(b"del a b", &mut |_| ()).is_ok());
-        let get = operation(b"--rev=2 --limit 3 get a", &mut |_| ()).unwrap().request;
+        assert!(operation(b"del a b", 1).is_ok());
+        let get = operation(b"--rev=2 --limit 3 get a", 1).unwrap().request;
         let Some(Request::RequestRange(get)) = get else {
             panic!("no range: {get:?}");
         };
@@ -342,10 +347,10 @@ mod tests {
             ("get a -w json", "invalid txn request: get a -w json"),
             ("get a --limit=x", "invalid txn request: get a --limit=x"),
         ] {
-            let failure = operation(line.as_bytes(), &mut |_| ()).unwrap_err();
+            let failure = operation(line.as_bytes(), 1).unwrap_err();
             assert_eq!(failure, invalid(text), "{line}");
         }
-        let failure = operation(b"put a", &mut |_| ()).unwrap_err();
+        let failure = operation(b"put a", 1).unwrap_err();
         assert_eq!(failure.exit, Exit::BadArguments);
     }
 
@@ -377,23 +382,18 @@ mod tests {
     }
 
     #[test]
-    fn misread_input_keeps_its_result_and_has_a_warning() {
-        for (input, read_as, warning) in [
-            ("\nput r {\"a\": 1}\n\n\n", "\nput r {\"a\":\n\n\n", "line 2: `put` has 3 arguments, and ignores"),
-            (
-                "value(\"a\") = \"x\" and mod(\"a\") = \"1\"\n\n\n\n",
-                "value(\"a\") = \"x\"\n\n\n\n",
-                "line 1: the text after the condition is ignored",
-            ),
-            ("\nget a b c\n\n\n", "\nget a b\n\n\n", "line 2: `get` has 3 arguments"),
-            ("\nput a 'b\n\n\n", "\nput a b\n\n\n", "line 2: a quote without"),
-            ("\ndel a --prev-kv false\n\n\n", "\ndel a false --prev-kv\n\n\n", "line 2: `--prev-kv false` turns"),
-            ("\n\n\nput a b\n\n", "\n\n\n", "the input after line 3 is ignored"),
-            ("\n\nput a b\n\n", "\n\nput a b\n\n", "the failure requests are never executed"),
+    fn input_that_etcd_would_misread_is_refused() {
+        for (input, refusal) in [
+            ("\nput r {\"a\": 1}\n\n\n", "line 2: `put` has 3 arguments"),
+            ("value(\"a\") = \"x\" and mod(\"a\") = \"1\"\n\n\n\n", "line 1: there is text after a condition"),
+            ("\nget a b c\n\n\n", "line 2: `get` has 3 arguments"),
+            ("\nput a 'b\n\n\n", "line 2: a quote is not closed"),
+            ("\ndel a --prev-kv false\n\n\n", "line 2: `--prev-kv false` turns"),
+            ("\n\n\nput a b\n\n", "there is input after the end in line 3"),
+            ("\n\nput a b\n\n", "there are failure requests, but no condition"),
         ] {
-            let (request, warnings) = parsed(input.as_bytes());
-            assert_eq!(request.unwrap(), parsed(read_as.as_bytes()).0.unwrap(), "{input:?}");
-            assert!(warnings.len() == 1 && warnings[0].starts_with(warning), "{input:?}: {warnings:?}");
+            let text = parsed(input.as_bytes()).0.unwrap_err().text.unwrap();
+            assert!(text.starts_with(refusal), "{input:?}: {text}");
         }
     }
 }

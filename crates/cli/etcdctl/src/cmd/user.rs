@@ -38,7 +38,7 @@ pub async fn add(matches: &ArgMatches) -> Result<()> {
     let [argument] = names(matches, "user add command requires user name as its argument")?;
     let given = NEW_USER_PASSWORD.value(matches);
     if NO_PASSWORD.is_on(matches) && !given.is_empty() {
-        out::warning("--new-user-password is ignored because of --no-password. Give only one of them");
+        return Err(Failure::arguments("give either --new-user-password or --no-password"));
     }
     let (user, password) = match argument.split_once(':') {
         _ if NO_PASSWORD.is_on(matches) => (argument.as_str(), None),

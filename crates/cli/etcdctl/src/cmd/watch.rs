@@ -143,10 +143,9 @@ impl Job {
             return Err(Failure::arguments(CONFLICT));
         }
         if given.len() > 2 {
-            out::warning(
-                "`watch` has more than 2 arguments, and ignores all but the first. Use one `watch` for each key, and \
-                 write `--` before a program",
-            );
+            return Err(Failure::arguments(
+                "`watch` has more than 2 arguments. Use one `watch` for each key, and write `--` before a program",
+            ));
         }
         let bounds = if bounds.is_empty() { &given } else { bounds };
         Ok(Self { create: create(matches, bounds), program })
@@ -292,7 +291,7 @@ fn parse_line(words: &[Vec<u8>], bounds: &[Vec<u8>]) -> Result<Job> {
         return Err(Failure::arguments(NO_PROGRAM));
     }
     let matches = parse_alone(&COMMAND, words).map_err(Failure::arguments)?;
-    misread::command(&[], &[&COMMAND], words, &matches).iter().for_each(|text| out::warning(text));
+    misread::command(&[], &[&COMMAND], words, &matches)?.iter().for_each(|text| out::warning(text));
     Job::of(&matches, bounds, LastWord::Other)
 }
 

@@ -1,4 +1,4 @@
-//! Command lines that are probably misread have a warning.
+//! Command lines that are probably misread are refused, or have a warning.
 
 use std::ffi::OsString;
 
@@ -7,19 +7,26 @@ use cmdline::misread::command;
 
 use crate::cmd::ETCDCTL;
 
-fn warnings(line: &str) -> String {
+/// The warnings, or the refusal.
+fn check(line: &str) -> Result<String, String> {
     let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
     let Parsed::Run(path, matches) = parse(&ETCDCTL, &words) else { panic!("{line} is not a command") };
-    command(ETCDCTL.global, &path, &line.split(' ').map(Vec::from).collect::<Vec<_>>(), &matches).join("\n")
+    let checked = command(ETCDCTL.global, &path, &line.split(' ').map(Vec::from).collect::<Vec<_>>(), &matches);
+    checked.map(|warnings| warnings.join("\n")).map_err(|failure| failure.text.unwrap_or_default())
+}
+
+#[test]
+fn an_argument_that_would_be_dropped_from_a_request_is_refused() {
+    for line in ["put a b", "get a b", "role grant-permission r read a b", "role revoke-permission r a b"] {
+        assert_eq!(check(line).unwrap(), "", "{line}");
+        let refusal = check(&format!("{line} secret")).unwrap_err();
+        assert!(refusal.contains("takes at most") && !refusal.contains("secret"), "{line}: {refusal}");
+    }
 }
 
 #[test]
 fn ignored_arguments_have_a_warning() {
     for line in [
-        "put a b",
-        "get a b",
-        "role grant-permission r read a b",
-        "role revoke-permission r a b",
         "member list",
         "lease list",
         "endpoint status",
@@ -31,17 +38,20 @@ fn ignored_arguments_have_a_warning() {
         "check datascale",
         "version",
     ] {
-        assert_eq!(warnings(line), "", "{line}");
-        let warning = warnings(&format!("{line} secret"));
+        assert_eq!(check(line).unwrap(), "", "{line}");
+        let warning = check(&format!("{line} secret")).unwrap();
         assert!(warning.contains(" ignores ") && !warning.contains("secret"), "{line}: {warning}");
     }
 }
 
 #[test]
 fn the_value_of_a_switch_needs_an_equals_sign() {
-    assert_eq!(warnings("get --prefix true"), "");
-    assert!(warnings("del a --prev-kv false").ends_with("write `--prev-kv=false`"));
+    assert_eq!(check("get --prefix true").unwrap(), "");
+    assert!(check("endpoint health --cluster true").unwrap().contains("write `--cluster=true`"));
+    for line in ["del a --prev-kv false", "del a --prev-kv true", "defrag --cluster false"] {
+        assert!(check(line).unwrap_err().contains("turns the flag on"), "{line}");
+    }
     for line in ["del a --prev-kv=false", "put --prev-kv a true", "lock a -- program --debug true"] {
-        assert_eq!(warnings(line), "", "{line}");
+        assert_eq!(check(line).unwrap(), "", "{line}");
     }
 }

@@ -37,9 +37,6 @@ fn keys_in_every_format() {
     pair.same("put typed --ignore-value --prev-kv");
     pair.same("get typed --rev 20 -w json");
     pair.same("get --from-key a --max-mod-rev -1 --min-create-rev 3 --max-create-rev 9");
-    // `get` and `put` ignore a third argument.
-    pair.same("put a b c");
-    pair.same("get a b c");
 }
 
 #[test]
@@ -67,12 +64,11 @@ fn transactions() {
         "ver(\"a\") = 3\n",
         "ver(\"a\") = \"3\n",
         "( \"a\") = \"3\"\n",
-        "val(`a`)   =   `x y` rest\n\nget a\n\n\n",
+        "val(`a`)   =   `x y`\n\nget a\n\n\n",
         "mod(\"\\141\") < \"99\"\nc(\"a\") != \"0\"\n\nget a --hex\n\n\n",
         "\nput\n",
         "\nfoo a\n",
         "\nput a\n",
-        "\nput a b c\n\n\n",
         "\nput a 1\nput a 2\n\n\n",
         "\npu a 1\nge b\nde c\n\n\n",
         "\n--limit=1 get a\n--keys-only=true --limit 1 get a\n\n\n",
