@@ -4,7 +4,7 @@
 //! therefore carries a stamp of the password with which it was obtained.
 
 use aws_lc_rs::digest::{SHA256, digest};
-use store::auth::{Auth, Caller, Operation};
+use store::auth::{Auth, Caller, Operation, ROOT};
 
 /// A digest of a password's stored hash. That hash has a secret salt, so the stamp does not help to guess the password.
 pub(crate) type Stamp = [u8; 16];
@@ -32,11 +32,13 @@ impl Bearer {
     /// Without a stamp, any change of users or roles counts, but only for administration. It must not end the renewals of
     /// a client that has logged in at a member of etcd.
     pub fn is_outdated(&self, auth: &Auth, operation: Operation<'_>) -> bool {
+        let user = || auth.user(&self.caller.user);
         match (self.stamp, operation) {
             (_, Operation::Open) => false,
-            (Some(own), _) => auth.user(&self.caller.user).is_none_or(|user| stamp(&user.password) != own),
+            (Some(own), _) => user().is_none_or(|user| stamp(&user.password) != own),
             (None, Operation::Admin | Operation::GetUser(_) | Operation::GetRole(_)) => {
-                self.caller.revision < auth.revision()
+                let is_admin = user().is_some_and(|user| user.roles.iter().any(|role| role == ROOT));
+                is_admin && self.caller.revision < auth.revision()
             }
             (None, _) => false,
         }

@@ -66,7 +66,7 @@ impl<'a> Side<'a> {
 
     fn save(&self, other: &Side<'_>) -> String {
         let (member, revision) = self.newest(other);
-        self.command(other, &format!("etcdctl snapshot save history-{:x}-{revision}.db", member.id))
+        self.command(other, &format!("etcdctl snapshot save history-{:x}-{revision}.db --allow-stale", member.id))
     }
 
     fn describe(&self, other: &Side<'_>) -> String {

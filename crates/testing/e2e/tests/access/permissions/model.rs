@@ -102,6 +102,10 @@ impl Identity {
             (Need::NoInvalidToken, _) => Ok(()),
             (_, Token::Missing) => Err(USER_EMPTY),
             (Need::Login, _) => Ok(()),
+            // These tokens lack the stamp of their password, like those of etcd.
+            (Need::Admin | Need::AdminOrUser(_) | Need::AdminOrRole(_), Token::Stale) if self.has_role("root") => {
+                Err(OLD_REVISION)
+            }
             _ if self.has_role("root") => Ok(()),
             (Need::Keys(access, span), _) => self.covers(*access, span).then_some(()).ok_or(DENIED),
             (Need::LeaseKeys(access, keys), _) => {

@@ -53,7 +53,8 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
     etcdctl.expect(&format!("{ROOT} endpoint status"), STARTING);
     assert_eq!(etcdctl.succeed(&format!("{ROOT} get k --consistency=s")), "k\nvalue\n");
     let save = format!("snapshot save {}", directory.path().join("backup").display());
-    etcdctl.succeed(&format!("{ROOT} {save}"));
+    let allow_stale = if program == ours("etcdctl") { " --allow-stale" } else { "" };
+    etcdctl.succeed(&format!("{ROOT} {save}{allow_stale}"));
     etcdctl.expect(&format!("--user=guest:g {save}"), "permission denied");
     etcdctl.expect("get k --consistency=s", "user name is empty");
     etcdctl.expect("--user=root:wrong get k --consistency=s", "authentication failed");

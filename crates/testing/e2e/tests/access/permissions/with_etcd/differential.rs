@@ -104,6 +104,10 @@ impl Pair {
                 None => self.passwords.remove(user),
             };
             self.logged_in.remove(user);
+            if self.uses_jwt {
+                // Only etcd would still accept the token, and the states would differ.
+                self.tokens.remove(user);
+            }
         }
         if call.path.starts_with(AUTH_SERVICE) {
             let (etcd, ours) = tokio::join!(self.servers[0].auth_status(), self.servers[1].auth_status());

@@ -23,5 +23,9 @@ async fn without_a_quorum_a_certificate_or_a_restart_allows_a_backup() {
     assert!(page.run(as_root).await.contains("may be stale"));
     cluster.members[0].crash();
     cluster.members[0].start();
-    assert!(page.run(&page.commands("Back up with TLS and users")[0]).await.contains("has no leader"));
+
+    page.run("rm backup.db").await;
+    let failure = page.try_run(&page.commands("Back up with TLS and users")[0]).await.expect_err("it may be stale");
+    assert!(failure.contains("has had no quorum since its start"), "{failure}");
+    page.run("etcdutl snapshot status backup.db").await;
 }
