@@ -136,8 +136,13 @@ impl Matrix {
 
     async fn restore(&mut self, case: &Case) {
         if let Some(undo) = &case.undo {
+            // Each change of users or roles outdates the tokens.
+            let is_auth = undo.path.starts_with("/etcdserverpb.Auth/");
+            if is_auth {
+                self.sign_tokens().await;
+            }
             self.server.expect::<()>(undo, &self.root).await;
-            if undo.path.starts_with("/etcdserverpb.Auth/") {
+            if is_auth {
                 self.sign_tokens().await;
             }
         }
@@ -184,6 +189,7 @@ fn error_of(call: &Call, outcome: Outcome) -> Option<(Code, String)> {
 #[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
+    use crate::permissions::model::Token;
 
     /// The sample has every pair of RPC and identity, except for the services that etcd lacks.
     #[tokio::test]
@@ -192,6 +198,10 @@ mod with_etcd {
         // The step is prime, so that it does not select the same form of each request.
         let step = if std::env::var_os("QUORATE_ALL_CELLS").is_some() { 1 } else { 13 };
         let (mut matrix, cases) = Matrix::start(program, &[]).await;
+        // etcd lets root's stale token administer.
+        matrix.identities.retain(|it| !(it.user == "root" && matches!(it.token, Token::Stale)));
+        matrix.sign_tokens().await;
+
         let sample = cases.iter().flat_map(|of_rpc| of_rpc.iter().step_by(step));
         let sample: Vec<&Case> = sample
             .filter(|case| !["/grpc.reflection", "/quoratepb"].iter().any(|it| case.call.path.starts_with(it)))

@@ -112,7 +112,7 @@ async fn a_stopped_new_history_is_shown_at_every_endpoint_and_can_be_kept() {
     let page = Page::read(&cluster);
     assert_eq!(save_both(&page, &at_old[0]).await, [2, 2]);
     for (member, cause) in [(new, "is stopped by the alarm CORRUPT"), (old, "has another history")] {
-        let line = format!("snapshot save {} {PATIENT}", cluster.directory.join("again.db").display());
+        let line = format!("snapshot save {} --allow-stale {PATIENT}", cluster.directory.join("again.db").display());
         etcdctl(member, &line).await.expect(0, &["may be stale", cause, "Keep it"]);
     }
     replace_survivor(&mut cluster, &page, &at_old[1]).await;

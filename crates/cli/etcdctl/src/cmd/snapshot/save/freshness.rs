@@ -16,6 +16,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// The interval at which a learner is asked for its position.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+const NEVER_CURRENT: &str = "has had no quorum since its start, or has another history";
 const CORRUPT: &str = "is stopped by the alarm CORRUPT, so other members may have different data";
 
 /// Why a member may lack writes.
@@ -77,7 +78,7 @@ pub async fn check(session: &Session) -> Result<(), Doubt> {
     };
 
     checked.map_err(|cause| match cause.as_str() {
-        _ if is_starting => Doubt { cause: "has had no quorum since its start".to_owned(), kind: Kind::Unknown },
+        _ if is_starting => Doubt { cause: NEVER_CURRENT.to_owned(), kind: Kind::Unknown },
         CORRUPT => Doubt { cause, kind: Kind::Unknown },
         _ => Doubt { cause, kind: Kind::WasCurrent(status.raft_applied_index) },
     })
