@@ -26,8 +26,10 @@ test("an argument is quoted for the shell, and ends before a zero byte", () => {
 
 test("a shell reads the same bytes", () => {
   const words = ["a\n'$(echo ran) #", "-\t%s\\c", "\xff\n\n", "\n", "it's", ""];
+  const script = `printf '%s\\0' ${words.map(shellWord).join(" ")}`;
+
   for (const shell of ["sh", "bash"]) {
-    const output = execFileSync(shell, ["-c", `printf '%s\\0' ${words.map(shellWord).join(" ")}`], { encoding: "latin1" });
+    const output = execFileSync(shell, ["-c", script], { encoding: "latin1" });
     assert.deepEqual(output.split("\0"), [...words, ""]);
   }
 });
