@@ -84,6 +84,7 @@ fn a_backup_is_rehearsed_restored_in_place_and_restored_at_another_site() {
     site.admin(write);
     site.refused(&format!("{apply} --replace-cluster --ssh m1=192.0.2.11"), &["which a rehearsal leaves alone"]);
     site.admin(apply);
+    site.admin(". rehearsal/admin/env; etcdutl cluster add-client app --keep-roles");
     assert_eq!(get(&site, "rehearsal", "/app/greeting"), "hello\n");
     assert_eq!(site.invocations()[..3], before[..3]);
     for number in [21, 22, 23] {
