@@ -191,17 +191,25 @@ fn reading_a_data_directory_does_not_modify_it() {
     let dir = TempDir::new().unwrap();
     let data = dir.path().join("data");
     restore(&flags(&backup(&dir), data.clone())).unwrap();
-    // A crash has left an incomplete last record in both logs.
-    for part in ["member/log", "member/store"] {
+    let tear = |part| {
         let newest = tree(&data.join(part)).into_keys().next_back().unwrap();
         fs::File::options().append(true).open(newest).unwrap().write_all(b"torn").unwrap();
-    }
+    };
+
+    // A crash has left an incomplete last record in the store, whose entries the log still has.
+    tear("member/store");
+    let before = tree(&data);
+    assert_eq!(restore(&flags(&data, dir.path().join("copy"))).unwrap().revision, 6);
+    assert!(tree(&data) == before, "no file has changed");
+
+    tear("member/log");
     let before = tree(&data);
     let lock_timeout = flags(&data, data.clone()).lock_timeout;
     assert_eq!(status(&data, lock_timeout).unwrap().keys, 2);
     assert_eq!(hash_kv(&data, 0, lock_timeout).unwrap(), small_store().view().hash_kv(0).unwrap());
     assert_eq!(freshest(std::slice::from_ref(&data), lock_timeout).unwrap()[0].revision, 6);
-    assert_eq!(restore(&flags(&data, dir.path().join("copy"))).unwrap().revision, 6);
+    let refusal = restore(&flags(&data, dir.path().join("second"))).unwrap_err();
+    assert!(matches!(refusal, offline::Error::NeedsSalvage { .. }), "{refusal}");
     assert!(tree(&data) == before, "no file has changed");
     let opened = open(&data);
     assert!(opened.torn_tail.is_some(), "the end of the log is repaired when a member starts");
