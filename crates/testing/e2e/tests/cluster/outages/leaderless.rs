@@ -3,6 +3,8 @@
 use super::{Etcdctl, ROOT, create, enable_auth, expect_failover, has_watcher, library};
 use super::{logged_in, open_watch, put, refusals, until_started, use_jwt, watch};
 use crate::SHORT;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use proto::etcdserverpb::AuthUserChangePasswordRequest;
 use proto::etcdserverpb::{CompactionRequest, PutResponse, RangeRequest, WatchCreateRequest, WatchResponse};
 use proto::methods::path;
 use proto::status::{LEADERLESS, NO_CONNECTION};
@@ -20,6 +22,15 @@ async fn start(count: u16, user: &str) -> Cluster {
     cluster.members[0].client().put(put("k")).await.unwrap();
     if !user.is_empty() {
         enable_auth(&cluster.members);
+
+        // A token is bound to the stored hash, so that needs the same salt.
+        let hash = bcrypt::hash_with_salt("r", 4, [7; 16]).unwrap().to_string();
+        let (name, hashed_password) = ("root".to_owned(), BASE64_STANDARD.encode(hash));
+        let request = AuthUserChangePasswordRequest { name, hashed_password, password: String::new() };
+        let mut request = tonic::Request::new(request);
+        let token = cluster.members[0].client().authenticate("root", "r").await.unwrap().token;
+        request.metadata_mut().insert("token", token.parse().unwrap());
+        grpc::request::<_, ()>(&grpc::channel(&cluster.members[0]), path::USER_CHANGE_PASSWORD, request).await.unwrap();
     }
     cluster
 }
