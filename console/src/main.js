@@ -80,7 +80,9 @@ async function survey() {
     if (needsLogin(error) || isDenied(error) || /authentication failed/.test(messageOf(error))) {
       // A refused token is gone by now, and a client certificate may be enough.
       if (/token|store is old/.test(messageOf(error))) return;
-      await askForLogin(before?.user ? "Your session has ended." : "This cluster requires authentication.");
+      const hint = " A client certificate counts here only if its user has the role quorate-console.";
+      const reason = before?.user ? "Your session has ended." : "This cluster requires authentication.";
+      await askForLogin(reason + (location.protocol === "https:" ? hint : ""));
       isStale = true;
     } else recordFailure(error);
   }

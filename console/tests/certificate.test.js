@@ -24,7 +24,7 @@ test("the Cluster page shows when the certificates of members and clients expire
   await sees(rows, "m1, m2, m3");
 });
 
-test("the common name is the user, and a login overrides it", async (t) => {
+test("the common name is the user if that has the role for it, and a login overrides it", async (t) => {
   const flags = ["--cacert", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem")];
   for (const line of [
     "put /mine/key visible",
@@ -35,12 +35,16 @@ test("the common name is the user, and a login overrides it", async (t) => {
     "role add mine",
     "role grant-permission mine read /mine/ --prefix",
     "user grant-role client mine",
+    "role add quorate-console",
     "auth enable",
   ]) {
     await cluster.etcdctl(line, flags);
   }
   const certificate = { origin: cluster.origin("m1"), certPath: file("client.pem"), keyPath: file("client-key.pem") };
   const page = await open(t, "keys", { clientCertificates: [certificate], ignoreHTTPSErrors: true });
+  await sees(page, "only if its user has the role quorate-console");
+  await cluster.etcdctl("user grant-role client quorate-console", [...flags, "--user", "root:root-password"]);
+  await page.reload();
   await follow(page, "/mine/");
   await follow(page, "key");
   await sees(page, "visible");

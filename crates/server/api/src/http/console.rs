@@ -1,7 +1,8 @@
 //! The web console (`--enable-console`): its embedded files, and a JSON gateway that only its own pages can call.
 //!
 //! Unlike `/v3/`, this gateway lets a certificate identify the user. A browser sends its certificate whichever site
-//! causes a request, so the origin of each request is checked.
+//! causes a request, so the origin of each request is checked. Nothing in a request tells a browser from a proxy that
+//! lends its certificate to every visitor, so the certificate counts only if its user has [`ROLE`].
 
 use super::{conversion, decoding, key_files};
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::Frame;
 use net::page::{error, full_body, method_not_allowed, not_found, redirect};
+use node::Handle;
 use std::time::Duration;
 
 const ROOT: &str = "/console";
@@ -34,8 +36,11 @@ static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console.rs"
 const MARKER: HeaderName = HeaderName::from_static("x-quorate-console");
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// The certificate of a proxy must not identify the proxy's clients. The services ignore it if a call has that metadata.
+/// Says that a user's certificate is in a browser. It needs no permissions.
+const ROLE: &str = "quorate-console";
+/// These reveal a proxy even if its user has that role.
 const PROXY_HEADERS: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
+/// The services ignore the certificate if a call has this metadata.
 const FROM_GATEWAY: HeaderName = HeaderName::from_static("grpc-metadata-grpcgateway-accept");
 
 const HEADERS: [(HeaderName, &str); 6] = [
@@ -56,12 +61,18 @@ pub(super) fn owns(path: &str) -> bool {
     path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
+/// Whether the certificate with this name identifies its user to the console.
+pub(super) fn accepts_certificate(handle: &Handle, common_name: &str) -> bool {
+    handle.view().auth().user(common_name).is_some_and(|user| user.roles.iter().any(|role| role == ROLE))
+}
+
 /// Answers a request for such a path. A request of another site is passed to `refuse`.
 pub(super) async fn answer(
     gateway: &Gateway,
     mut head: Parts,
     body: HttpBody,
     request_bytes_max: usize,
+    accepts_certificate: bool,
     refuse: impl FnOnce(Response<Bytes>) -> Response<HttpBody>,
 ) -> Response<HttpBody> {
     let call = head.uri.path().strip_prefix(API);
@@ -71,7 +82,7 @@ pub(super) async fn answer(
         Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refuse(refusal()),
         Some(uri) => {
             head.uri = uri;
-            if PROXY_HEADERS.iter().any(|name| head.headers.contains_key(*name)) {
+            if !accepts_certificate || PROXY_HEADERS.iter().any(|name| head.headers.contains_key(*name)) {
                 head.headers.insert(FROM_GATEWAY, HeaderValue::from_static("*/*"));
             }
             match head.uri.path() {

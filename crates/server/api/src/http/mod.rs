@@ -106,15 +106,18 @@ impl Site {
         {
             return self.refuse(refusal);
         }
+
+        let common_name = self.client.common_name.as_deref().filter(|name| !name.is_empty());
         if let Some(gateway) = console {
+            let is_accepted = common_name.is_some_and(|name| console::accepts_certificate(&self.handle, name));
             let refuse = |refusal| self.refuse(refusal);
-            return Box::pin(console::answer(gateway, head, body, settings.max_request_bytes, refuse)).await;
+            return Box::pin(console::answer(gateway, head, body, settings.max_request_bytes, is_accepted, refuse))
+                .await;
         }
 
         let origin = cors::allowed(&settings.cors, &head.headers);
         paths::rewrite_beta(&mut head.uri);
         let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
-        let common_name = self.client.common_name.as_deref().filter(|name| !name.is_empty());
         if is_for_gateway && common_name.is_some() && self.handle.is_auth_enabled() {
             return self.refuse(error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED));
         }

@@ -78,6 +78,15 @@ async fn a_certificate_names_the_user_and_no_other_site_can_use_it() {
     assert_eq!(etcdctl(member, &format!("get /a {PATIENT}")).await.expect(0, &[]).stdout, "");
 
     enable_auth(member).await;
+    let browser = [MARKER, ("sec-fetch-site", "same-origin")];
+    for path in [PUT, "/console/api/v3/kv/range", "/console/api/v3/inspect/survey", "/console/api/decode"] {
+        let answer = ask("POST", path, &browser, if path.contains("/kv/") { OWN } else { "{}" }).await;
+        assert!(answer.text().contains("user name is empty"), "a proxy can send this to {path}: {answer:?}");
+    }
+
+    for line in ["role add quorate-console", "user grant-role friend quorate-console"] {
+        etcdctl(member, &format!("{line} --user=root:r {PATIENT}")).await.expect(0, &[]);
+    }
     assert_eq!(ask("POST", "/console/api/v3/inspect/survey", &[MARKER], "{}").await.json()["user"], "friend");
     assert_eq!(ask("POST", PUT, &[MARKER], OWN).await.status, 200);
     let proxied = ask("POST", PUT, &[MARKER, ("x-forwarded-for", "127.0.0.9")], OWN).await;
