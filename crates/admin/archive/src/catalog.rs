@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::location::{Entry, Indexes};
-use crate::name::{Chunk, Label, Manifest, Name, Part, Suffix, TimelineId};
+use crate::name::{Chunk, Label, Limit, Manifest, Name, Part, Suffix, TimelineId};
 use crate::record::Record;
 use crate::{Error, Location, Time};
 
@@ -23,6 +23,7 @@ pub struct Timeline {
     pub manifests: Vec<Stored<Manifest>>,
     pub parts: Vec<Stored<Part>>,
     pub indexes: Vec<Stored<i64>>,
+    pub limits: Vec<Stored<Limit>>,
     pub records: Vec<Stored<Time>>,
     /// The content of the last of them, if it was [read](Catalog::read_records).
     pub record: Option<Record>,
@@ -80,7 +81,7 @@ impl Timeline {
     pub fn objects(&self) -> impl Iterator<Item = (Name, u64)> {
         let named = self.named(&self.indexes, Label::Index).chain(self.named(&self.manifests, Label::Manifest));
         let data = self.named(&self.parts, Label::Part).chain(self.named(&self.chunks, Label::Chunk));
-        named.chain(data).chain(self.named(&self.records, Label::Record))
+        named.chain(data).chain(self.named(&self.limits, Label::Limit)).chain(self.named(&self.records, Label::Record))
     }
 
     fn named<L: Copy>(&self, all: &[Stored<L>], label: fn(L) -> Label) -> impl Iterator<Item = (Name, u64)> {
@@ -130,7 +131,7 @@ impl Timeline {
         snapshots.chain(self.chunks.last().map(|chunk| chunk.label.confirmed)).max().unwrap_or_default()
     }
 
-    /// The latest time in any name.
+    /// The latest time at which its archiver has written.
     pub fn active(&self) -> Time {
         let (chunk, part) = (self.chunks.last().map(|it| it.label.arrived), self.parts.last().map(|it| it.label.time));
         [chunk, part, self.records.last().map(|it| it.label)].into_iter().flatten().fold(self.end(), Time::max)
@@ -227,14 +228,16 @@ impl Catalog {
 
     /// Adds an object. Call [`Catalog::sort`] after the last one.
     pub fn add(&mut self, Name { timeline: id, label, suffix }: Name, bytes: u64) {
-        let (chunks, manifests, parts, indexes, records, record) = Default::default();
-        let empty = |id: &TimelineId| Timeline { id: id.clone(), chunks, manifests, parts, indexes, records, record };
+        let (chunks, manifests, parts, indexes, limits, records, record) = Default::default();
+        let empty =
+            |id: &TimelineId| Timeline { id: id.clone(), chunks, manifests, parts, indexes, limits, records, record };
         let timeline = self.timelines.entry(id).or_insert_with_key(empty);
         match label {
             Label::Chunk(label) => timeline.chunks.push(Stored { label, suffix, bytes }),
             Label::Manifest(label) => timeline.manifests.push(Stored { label, suffix, bytes }),
             Label::Index(label) => timeline.indexes.push(Stored { label, suffix, bytes }),
             Label::Record(label) => timeline.records.push(Stored { label, suffix, bytes }),
+            Label::Limit(label) => timeline.limits.push(Stored { label, suffix, bytes }),
             Label::Part(label) => timeline.parts.push(Stored { label, suffix, bytes }),
         }
     }

@@ -26,6 +26,12 @@ impl Timeline {
         self.record.as_ref().map_or(Retain::Unknown, Record::retain)
     }
 
+    /// Caps a period by what `archive prune` has set for all of its states.
+    pub fn limited(&self, retain: Retain) -> Retain {
+        let whole = self.limits.iter().filter(|limit| limit.label.until >= self.active());
+        whole.map(|limit| Retain::For(limit.label.period)).fold(retain, Retain::min)
+    }
+
     /// Whether it has a record that was not read.
     pub fn is_unread(&self) -> bool {
         self.record.is_none() && !self.records.is_empty()
@@ -37,7 +43,7 @@ impl Timeline {
 
     pub fn link(&self, earlier: &Timeline) -> Link {
         match &self.record {
-            _ if self.id == earlier.id => Link::Owned,
+            _ if self.id == earlier.id => Link::Included,
             Some(record) if self.id.cluster == earlier.id.cluster => record.link(earlier),
             _ => Link::Separate,
         }

@@ -82,6 +82,12 @@ impl Location {
         self.write(&Key::from(RESTORED), "A restored cluster uses this location.\n".into()).await
     }
 
+    /// Its text, which means the same in any working directory.
+    pub(crate) fn absolute(&self) -> String {
+        let absolute = self.directory.as_ref().and_then(|directory| std::path::absolute(directory).ok());
+        absolute.map_or_else(|| self.text.clone(), |path| path.display().to_string())
+    }
+
     pub(crate) fn is_directory(&self) -> bool {
         self.directory.is_some()
     }

@@ -1,6 +1,7 @@
 //! The names of objects. A name says what its object covers, and ends with a hash of itself and the content.
 
 use std::fmt;
+use std::time::Duration;
 
 use aws_lc_rs::digest::{Context, SHA256};
 
@@ -91,6 +92,15 @@ pub struct Part {
     pub index: i64,
 }
 
+/// The period to which `archive prune` has shortened the states of a timeline. Its object is empty, so that a full disk
+/// accepts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit {
+    /// The timeline's last activity at that moment. Later states keep the period of their archiver.
+    pub until: Time,
+    pub period: Duration,
+}
+
 /// What an object covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Label {
@@ -101,6 +111,7 @@ pub enum Label {
     Index(i64),
     /// A [record](crate::record) from this time. Only the newest counts.
     Record(Time),
+    Limit(Limit),
 }
 
 impl Label {
@@ -109,7 +120,7 @@ impl Label {
             Label::Chunk(Chunk { sequence, .. })
             | Label::Manifest(Manifest { sequence, .. })
             | Label::Part(Part { sequence, .. }) => Some(sequence),
-            Label::Index(_) | Label::Record(_) => None,
+            Label::Index(_) | Label::Record(_) | Label::Limit(_) => None,
         }
     }
 }
@@ -126,6 +137,7 @@ impl fmt::Display for Label {
             Label::Part(Part { sequence, time, index }) => write!(out, "{sequence:010}-part-{}-{index}", time.0),
             Label::Index(block) => write!(out, "index-{block}"),
             Label::Record(time) => write!(out, "record-{}", time.0),
+            Label::Limit(Limit { until, period }) => write!(out, "limit-{}-{}", until.0, period.as_millis()),
         }
     }
 }
@@ -172,6 +184,9 @@ impl Name {
             ("part", &[time, index]) => Label::Part(Part { sequence, time: Time(time), index }),
             ("index", []) => Label::Index(sequence),
             ("record", []) => Label::Record(Time(sequence)),
+            ("limit", &[period]) => {
+                Label::Limit(Limit { until: Time(sequence), period: Duration::from_millis(period.unsigned_abs()) })
+            }
             _ => return None,
         };
         let is_timeline = timeline.len() == "20261229T140328Z-1a2b3c4d".len() && timeline.get(15..17) == Some("Z-");

@@ -1,11 +1,14 @@
-//! Deletes expired objects. `etcdutl archive prune` also deletes the histories that no archiver continues.
+//! Deletes expired objects. `etcdutl archive prune` also shortens periods, and deletes the histories that no archiver
+//! continues.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+use bytes::Bytes;
 
 use crate::catalog::{Catalog, Timeline};
 use crate::location::{Indexes, Undeleted};
-use crate::name::{BLOCK, Label, Name, ROOT};
+use crate::name::{BLOCK, Label, Limit, Name, ROOT, TimelineId};
 use crate::retention::{Expired, Expiry, Kinship, retention};
 use crate::{Error, Location, Retain, Time};
 
@@ -29,6 +32,8 @@ pub struct History {
     pub end: Time,
     /// The retention that applies.
     pub retain: Retain,
+    /// Whether that is shorter than before, and is recorded for the states that remain.
+    pub is_shortened: bool,
     /// Whether all of it is removed, with its newest state.
     pub is_abandoned: bool,
     /// The size of the objects that are removed.
@@ -40,12 +45,14 @@ pub struct Plan {
     /// The chosen histories, oldest first.
     pub histories: Vec<History>,
     catalog: Catalog,
-    expiry: Expiry,
+    pub(crate) expiry: Expiry,
+    /// The names of the limits to store.
+    pub(crate) limits: Vec<Name>,
 }
 
 impl Plan {
     /// Plans for the histories whose last timeline or cluster has an id that begins with `id`, or else for all.
-    /// `retain` takes the place of their recorded retention.
+    /// A shorter `retain` replaces their retention for good, and a longer one for this plan.
     pub async fn new(location: &Location, id: Option<&str>, retain: Option<Retain>) -> Result<Plan, Error> {
         let mut catalog = Catalog::list(location, ROOT, Indexes::Ignored, &|_| true).await?;
         catalog.read_records(location).await?;
@@ -58,26 +65,17 @@ impl Plan {
     }
 
     pub(crate) fn of(mut catalog: Catalog, id: Option<&str>, retain: Option<Retain>, now: Time) -> Result<Plan, Error> {
-        let named = id.map(|id| catalog.named(id)).transpose()?;
-        let heads = catalog.heads().into_iter().map(|head| head.id.clone());
-        let chosen: Vec<_> = heads.filter(|id| named.as_ref().is_none_or(|named| named.contains(id))).collect();
-        // Clusters can have equal ids. One period must not replace those of several owners.
-        let recorded = chosen.iter().filter_map(|id| catalog.timelines[id].record.as_ref());
-        let periods: BTreeSet<u64> = recorded.map(|record| record.period).filter(|period| *period > 0).collect();
-        if chosen.is_empty() || (retain.is_some() && chosen.len() > 1 && (id.is_none() || periods.len() > 1)) {
-            return Err(Error::Argument(
-                "give --timeline with the last timeline of one history. Without --timeline and --retain, this command \
-                 lists the histories"
-                    .to_owned(),
-            ));
-        }
+        let age = |_: &Timeline, time| now.since(time);
+        let chosen = choose(&catalog, id, retain.is_some())?;
+        let before = periods(&catalog, now);
         for timeline in catalog.timelines.values_mut().filter(|it| chosen.contains(&it.id)) {
             retain.into_iter().for_each(|retain| timeline.record.get_or_insert_default().set_retain(retain));
         }
+        let after = periods(&catalog, now);
 
         let all = catalog.heads();
-        let age = |_: &Timeline, time| now.since(time);
-        let applied = |head: &Timeline| retain.unwrap_or_else(|| retention(&catalog, &all, head, &age));
+        let applied = |head: &Timeline| after[&head.id];
+        let is_one = ends(&catalog, &chosen) == 1;
         // After the loss of a site, its last history looks abandoned too. A wrong clock or an empty cluster can make
         // another one look more recent, so the highest revision of all, and of that one's cluster id, also stay unless
         // they are named.
@@ -86,19 +84,17 @@ impl Plan {
         let newest = recent.map(Timeline::active).unwrap_or_default();
         let rank = |it: &&Timeline| (it.last_revision(), it.active());
         let twins = || restorable().filter(|it| recent.is_some_and(|recent| recent.id.cluster == it.id.cluster));
-        let highest = if id.is_none() || chosen.len() > 1 {
-            [restorable().max_by_key(rank), twins().max_by_key(rank)]
-        } else {
-            [None; 2]
-        };
+        let highest =
+            if id.is_none() || !is_one { [restorable().max_by_key(rank), twins().max_by_key(rank)] } else { [None; 2] };
         let members = |head: &Timeline| catalog.timelines.values().filter(|it| head.includes(it)).collect::<Vec<_>>();
-        let is_abandoned = |head: &Timeline| {
+        let is_left = |head: &Timeline| {
             let silence = now.since(head.active());
             let may_grow = head.may_grow(silence) || (head.records.is_empty() && silence < UNRECORDED_SILENCE);
             let is_expired = applied(head).period().is_some_and(|period| silence >= period) && !may_grow;
             let is_last = members(head).iter().any(|it| (newest..=now).contains(&it.active()));
             chosen.contains(&head.id) && is_expired && !is_last && !highest.iter().flatten().any(|it| head.includes(it))
         };
+        let is_abandoned = |head: &Timeline| all.iter().filter(|later| later.passes(head)).all(|it| is_left(it));
 
         let mut expiry = Expiry::new(&catalog, None, &age, &|_| Kinship::Linked);
         let mut heads = all.clone();
@@ -111,6 +107,15 @@ impl Plan {
                 expiry.0.insert(timeline.id.clone(), Expired::All);
             }
         }
+
+        let limit = |timeline: &Timeline| {
+            let (id, is_removed) = (&timeline.id, expiry.0.get(&timeline.id) == Some(&Expired::All));
+            let period = after[id].period().filter(|_| after[id] < before[id] && !is_removed)?;
+            Some(Name::of(id, Label::Limit(Limit { until: timeline.active(), period }), false, b""))
+        };
+        let is_chosen = |timeline: &&Timeline| heads.iter().any(|head| head.includes(timeline));
+        let limits: Vec<Name> = catalog.timelines.values().filter(is_chosen).filter_map(limit).collect();
+
         heads.sort_by_key(|head| head.active());
         let history = |head: &Timeline| History {
             cluster: head.id.cluster,
@@ -118,6 +123,7 @@ impl Plan {
             revision: members(head).iter().map(|it| it.last_revision()).max().unwrap_or(0),
             end: head.active(),
             retain: applied(head),
+            is_shortened: members(head).into_iter().any(|it| limit(it).is_some()),
             is_abandoned: is_abandoned(head),
             bytes: members(head)
                 .into_iter()
@@ -126,7 +132,7 @@ impl Plan {
                 .map(|it| it.1)
                 .sum(),
         };
-        Ok(Plan { histories: heads.into_iter().map(history).collect(), catalog, expiry })
+        Ok(Plan { histories: heads.into_iter().map(history).collect(), catalog, expiry, limits })
     }
 
     /// The number of objects that it removes.
@@ -135,7 +141,8 @@ impl Plan {
             as u64
     }
 
-    /// Removes them, unless an archiver has begun since the plan, or has gone on with what is to be removed.
+    /// Removes them and records the shorter periods, unless an archiver has begun since the plan, or has gone on with what
+    /// is to be removed.
     pub async fn apply(&self, location: &Location) -> Result<u64, Error> {
         let has_changed = |now: &Timeline| {
             let is_removed = self.expiry.0.get(&now.id) == Some(&Expired::All);
@@ -146,8 +153,51 @@ impl Plan {
                 "the archive has changed, so nothing was removed: run the command again".to_owned(),
             ));
         }
-        delete(location, &self.catalog, &self.expiry).await
+
+        // A full bucket accepts the limits only after the deletions. A locked one accepts them without.
+        let deleted = delete(location, &self.catalog, &self.expiry).await;
+        for name in &self.limits {
+            if let Err(error) = location.put(name, Bytes::new()).await {
+                return deleted.and(Err(error));
+            }
+        }
+        deleted
     }
+}
+
+/// The heads that `id` names, with the earlier ones of their histories, or else all.
+fn choose(catalog: &Catalog, id: Option<&str>, sets_period: bool) -> Result<Vec<TimelineId>, Error> {
+    let named = id.map(|id| catalog.named(id)).transpose()?;
+    let heads = catalog.heads();
+    let is_named = |head: &Timeline| named.as_ref().is_none_or(|named| named.contains(&head.id));
+    let chosen = heads.iter().filter(|head| heads.iter().any(|later| is_named(later) && later.passes(head)));
+    let chosen: Vec<TimelineId> = chosen.map(|head| head.id.clone()).collect();
+
+    // Clusters can have equal ids. One period must not replace those of several owners.
+    let recorded = chosen.iter().filter_map(|id| catalog.timelines[id].record.as_ref());
+    let periods: BTreeSet<u64> = recorded.map(|record| record.period).filter(|period| *period > 0).collect();
+    if chosen.is_empty() || (sets_period && ends(catalog, &chosen) > 1 && (id.is_none() || periods.len() > 1)) {
+        return Err(Error::Argument(
+            "give --timeline with the last timeline of one history. Without --timeline and --retain, this command lists \
+             the histories"
+                .to_owned(),
+        ));
+    }
+    Ok(chosen)
+}
+
+/// The number of histories that these heads form.
+fn ends(catalog: &Catalog, heads: &[TimelineId]) -> usize {
+    let all = || heads.iter().map(|id| &catalog.timelines[id]);
+    all().filter(|head| !all().any(|later| later.id != head.id && later.passes(head))).count()
+}
+
+/// The retention that applies to all states of each timeline.
+fn periods(catalog: &Catalog, now: Time) -> BTreeMap<TimelineId, Retain> {
+    let heads = catalog.heads();
+    let period =
+        |timeline: &Timeline| timeline.limited(retention(catalog, &heads, timeline, &|_, time| now.since(time)));
+    catalog.timelines.values().map(|timeline| (timeline.id.clone(), period(timeline))).collect()
 }
 
 /// Deletes the expired objects of a catalog, and returns their number. It goes on after an error, and returns the first.
@@ -186,6 +236,6 @@ fn needs(remaining: Label, other: Label) -> bool {
         (Label::Manifest(manifest), Label::Part(part)) => part.time == manifest.time,
         (Label::Manifest(manifest), Label::Chunk(chunk)) => chunk.sequence >= manifest.sequence,
         (Label::Index(block), _) => other.sequence().is_none_or(|sequence| sequence / BLOCK >= block),
-        _ => matches!(other, Label::Record(_)),
+        _ => matches!(other, Label::Record(_) | Label::Limit(_)),
     }
 }

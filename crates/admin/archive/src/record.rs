@@ -63,19 +63,6 @@ pub struct Record {
     /// The other timelines of this cluster id and of its series of restores, by their names.
     #[prost(btree_map = "string, message", tag = "6")]
     pub others: BTreeMap<String, Other>,
-    /// A hash of the archiver's host name and endpoints.
-    #[prost(fixed64, tag = "7")]
-    pub place: u64,
-    /// The id of its process.
-    #[prost(uint32, tag = "8")]
-    pub pid: u32,
-    /// A hash that is new with each start of its machine, and in each container.
-    #[prost(fixed64, tag = "9")]
-    pub boot: u64,
-    /// Archivers with different periods have run side by side in this place and boot. None of them can recognise its own
-    /// timelines after a restart.
-    #[prost(bool, tag = "10")]
-    pub has_neighbours: bool,
     /// The last hash of all keys, [concealed](crate::Recipients::conceal), or 0. Only an encrypted timeline without a
     /// lineage has one.
     #[prost(fixed64, tag = "11")]
@@ -91,12 +78,9 @@ pub struct Other {
     /// Added to one of its times, this gives the latest time that this timeline's clock can have had then.
     #[prost(sint64, tag = "2")]
     pub shift: i64,
-    /// Whether the link is at least [`Link::Included`].
+    /// Whether the link is [`Link::Included`].
     #[prost(bool, tag = "3")]
     pub is_included: bool,
-    /// Whether it is exactly that.
-    #[prost(bool, tag = "5")]
-    pub is_adopted: bool,
     /// Whether it is [`Link::Succeeded`].
     #[prost(bool, tag = "6")]
     pub is_succeeded: bool,
@@ -117,14 +101,11 @@ pub enum Link {
     Succeeded,
     /// The earlier one has the period of the later one.
     Included,
-    /// One archiver has written both, so it may shorten that period.
-    Owned,
 }
 
 impl Other {
     pub fn link(self) -> Link {
         match self {
-            Other { is_included: true, is_adopted: false, .. } => Link::Owned,
             Other { is_included: true, .. } => Link::Included,
             Other { is_succeeded: true, .. } => Link::Succeeded,
             Other { is_passed: true, .. } => Link::Passed,
@@ -135,19 +116,13 @@ impl Other {
     /// Sets the link, unless it has a stronger one.
     pub fn raise(&mut self, link: Link) {
         let link = link.max(self.link());
-        self.is_included = link >= Link::Included;
-        self.is_adopted = link == Link::Included;
+        self.is_included = link == Link::Included;
         self.is_succeeded = link == Link::Succeeded;
         self.is_passed = link == Link::Passed;
     }
 }
 
 impl Record {
-    /// Whether both archivers had the same host name, endpoints, boot and container.
-    pub fn is_beside(&self, other: &Record) -> bool {
-        (self.place, self.boot) == (other.place, other.boot)
-    }
-
     pub fn retain(&self) -> Retain {
         match self.period {
             0 => Retain::Unknown,

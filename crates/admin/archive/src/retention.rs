@@ -4,7 +4,7 @@
 //!    later. Any archiver of its cluster, or of a restore of that cluster, then removes it.
 //! 2. The newest state of a history never expires. A timeline is a history of its own until an archiver proves that its
 //!    cluster has had the last state of that timeline.
-//! 3. Only `prune`, or the same archiver after a restart, shortens a recorded period.
+//! 3. Only `prune` shortens a recorded period. It stores a [limit](crate::name::Limit), which overrides the first rule.
 //!
 //! [`rules`] has them as tables.
 //!
@@ -16,15 +16,13 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-use std::cmp::Ordering::{Equal, Greater, Less};
 use std::time::Duration;
 
 pub use self::expiry::{Expired, Expiry, retention};
-use self::rules::{Change, Writer};
 pub use self::rules::{Kinship, Proof};
 use crate::catalog::{Catalog, Timeline};
 use crate::name::TimelineId;
-use crate::record::{Link, Other, Record};
+use crate::record::{Other, Record};
 use crate::{Retain, Time};
 
 /// What an archiver knows at one moment.
@@ -33,14 +31,10 @@ pub struct Observer<'a> {
     pub now: Time,
     /// `--retain`
     pub given: Option<Retain>,
-    /// Whether that flag can be read in two ways. Nothing is shortened or removed then.
+    /// Whether that flag can be read in two ways. Nothing is removed then.
     pub is_ambiguous: bool,
     /// What shows that its cluster continues a timeline.
     pub proof: &'a dyn Fn(&Timeline) -> Proof,
-    /// Whether the process that has written a record still runs on this machine.
-    pub is_running: &'a dyn Fn(&Record) -> bool,
-    /// Whether the location is full. No timeline can grow then, so waiting for one would show nothing.
-    pub is_full: bool,
 }
 
 impl Observer<'_> {
@@ -57,39 +51,26 @@ impl Observer<'_> {
             let unchanged = latest.filter(|it| it.period == record.period);
             record.since = unchanged.map_or(self.now.0, |it| it.since.min(self.now.0)).max(1);
         }
-        record.has_neighbours |= self.finds_neighbours(&heads, record);
         for head in heads {
             self.succeed(catalog, head, record);
         }
         catalog.assume(self.id, self.now, record);
 
-        let least = if self.is_ambiguous { Retain::Forever } else { record.retain() };
+        if self.is_ambiguous {
+            return Expiry::default();
+        }
         let age = |timeline: &Timeline, time| self.age(record, timeline, time);
-        Expiry::new(catalog, Some(least), &age, &|timeline| self.kinship(catalog, record, timeline))
+        Expiry::new(catalog, Some(record.retain()), &age, &|timeline| self.kinship(catalog, record, timeline))
     }
 
     /// Records the link to a head, and to the timelines before it. A chain has the weaker of its links.
     fn succeed(&self, catalog: &Catalog, head: &Timeline, record: &mut Record) {
         let proof = if head.is_unread() { Proof::Missing } else { (self.proof)(head) };
-        let has_ended = self.has_ended(record, head);
-        let change = match record.retain().cmp(&head.retain()) {
-            Equal => Change::Equal,
-            Greater => Change::Longer,
-            Less if self.given.is_some() && !self.is_ambiguous => Change::Shorter,
-            Less => Change::ShorterInDoubt,
-        };
+        let link = rules::link(proof, self.has_ended(record, head), record.retain(), head.retain());
 
         for timeline in catalog.timelines.values() {
-            let earlier = head.link(timeline);
-            let writer = match &head.record {
-                _ if !has_ended => Writer::Running,
-                Some(other) if !other.is_beside(record) => Writer::Stranger,
-                Some(_) if record.has_neighbours => Writer::Neighbour,
-                Some(_) if earlier < Link::Owned => Writer::Stranger,
-                Some(_) | None => Writer::Same,
-            };
             if let Some(other) = record.others.get_mut(&timeline.id.name) {
-                other.raise(rules::link(proof, writer, change).min(earlier));
+                other.raise(link.min(head.link(timeline)));
             }
         }
     }
@@ -118,23 +99,18 @@ impl Observer<'_> {
     }
 
     fn has_ended(&self, record: &Record, timeline: &Timeline) -> bool {
-        let has_exited = timeline.record.as_ref().is_some_and(|it| it.place == record.place && !(self.is_running)(it));
-        (self.is_full && has_exited) || !timeline.may_grow(self.age(record, timeline, timeline.active()))
+        !timeline.may_grow(self.age(record, timeline, timeline.active()))
     }
 
-    /// Whether archivers with different periods have run in this place at the same time.
-    fn finds_neighbours(&self, heads: &[&Timeline], record: &Record) -> bool {
-        let mut runs = vec![(record, i64::MAX)];
-        for head in heads {
-            if let Some(other) = head.record.as_ref().filter(|it| it.is_beside(record)) {
-                runs.push((other, if (self.is_running)(other) { i64::MAX } else { head.active().0 }));
-            }
-        }
+    /// The last of the earlier parts of this history that keep a longer period than the archiver.
+    pub fn longer<'a>(&self, catalog: &'a Catalog, record: &Record) -> Option<&'a Timeline> {
+        let own = &catalog.timelines[self.id];
+        let is_longer =
+            |head: &&Timeline| head.retain() != Retain::Unknown && head.limited(head.retain()) > record.retain();
 
-        runs.iter().any(|(one, end)| {
-            let overlaps = |other: &Record, other_end| one.since < other_end && other.since < *end;
-            one.has_neighbours || runs.iter().any(|(other, end)| one.period != other.period && overlaps(other, *end))
-        })
+        let mut earlier =
+            catalog.heads_beside(self.id).into_iter().filter(|it| own.passes(it) && self.has_ended(record, it));
+        earlier.rfind(is_longer).filter(|_| !self.is_ambiguous)
     }
 
     /// An old history of this cluster that never expires, because it has no recorded period.
@@ -142,7 +118,7 @@ impl Observer<'_> {
         let period = record.retain().period()?;
         let is_old = |head: &Timeline| self.age(record, head, head.active()) >= period && self.has_ended(record, head);
 
-        let mut unknown = self.related(catalog).into_iter().filter(|it| it.retain() == Retain::Unknown);
+        let mut unknown = self.related(catalog).into_iter().filter(|it| it.limited(it.retain()) == Retain::Unknown);
         unknown.find(|head| !head.parts.is_empty() && !head.is_unread() && is_old(head))
     }
 

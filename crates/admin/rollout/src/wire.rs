@@ -216,8 +216,19 @@ pub struct Checked {
     /// What it would warn of, each with the top-level key if that is, or contains, an unknown one.
     pub warnings: Vec<(String, Option<String>)>,
     pub archive_error: Option<String>,
+    /// Set if the archive is a directory on a disk of the host.
+    pub local_archive: Option<LocalArchive>,
     /// Set if there is too little space.
     pub space_error: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct LocalArchive {
+    pub location: String,
+    /// See [`archive::LocalDirectory::id`].
+    pub id: u64,
+    /// Whether it has another mount than the system and the data.
+    pub is_mounted: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -112,8 +112,6 @@ pub struct Session {
     pub client: Client,
     /// Those of the client.
     pub credentials: Option<Credentials>,
-    /// The endpoints of the flags. Those of the client differ only in the archiver of a member.
-    pub given_endpoints: Vec<String>,
     /// The file of the client certificate. Empty if there is none.
     pub certificate: String,
     /// Whether an endpoint uses TLS.
@@ -187,7 +185,6 @@ impl Session {
             Style { format: Format::parse(&values.text(&WRITE_OUT))?, hex: values.is_on(&HEX)?, value_only: false };
         let command_timeout = values.duration(&COMMAND_TIMEOUT)?;
         config.tls = discovery.secure(secure.tls()?);
-        let given_endpoints = config.endpoints.clone();
         if let Ok(endpoint) = std::env::var(PARENT_ENDPOINT_VARIABLE) {
             (config.endpoints, config.tls, config.credentials) = (vec![endpoint], None, None);
         }
@@ -204,7 +201,6 @@ impl Session {
         let session = Self {
             client,
             credentials,
-            given_endpoints,
             certificate: values.text(&CERT),
             uses_tls,
             reporter,

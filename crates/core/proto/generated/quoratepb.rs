@@ -672,12 +672,32 @@ pub struct Archiver {
     /// Whether its own archiver has no key to encrypt for.
     #[prost(bool, tag = "4")]
     pub is_unencrypted: bool,
-    /// Whether its location is a directory on the same device as its data. False if that is unknown.
+    /// Whether its location is a directory on the device of its data, or on the root file system. False if that is unknown.
     #[prost(bool, tag = "5")]
     pub is_on_data_disk: bool,
     /// The retention in the last report of any archiver, if that came in the last 30 seconds. Otherwise 0.
     #[prost(uint64, tag = "6")]
     pub reported_retain_seconds: u64,
+    /// From the same report.
+    #[prost(message, optional, tag = "7")]
+    pub reported_longer: ::core::option::Option<LongerRetention>,
+    /// Identifies its location if that is a directory on a disk of its machine. Otherwise 0.
+    #[prost(fixed64, tag = "8")]
+    pub local_id: u64,
+}
+/// An earlier part of an archive that keeps more than its archiver is set to.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LongerRetention {
+    #[prost(string, tag = "1")]
+    pub location: ::prost::alloc::string::String,
+    /// The last timeline of that part.
+    #[prost(string, tag = "2")]
+    pub timeline: ::prost::alloc::string::String,
+    /// Its period and that of the archiver, as `--retain` takes them.
+    #[prost(string, tag = "3")]
+    pub recorded: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub wanted: ::prost::alloc::string::String,
 }
 /// A peer whose data neither descends from this member's nor precedes it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -795,6 +815,8 @@ pub struct ReportBackupRequest {
     /// The period of its retention, or 0 if nothing expires.
     #[prost(uint64, tag = "4")]
     pub retain_seconds: u64,
+    #[prost(message, optional, tag = "5")]
+    pub longer: ::core::option::Option<LongerRetention>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportBackupResponse {

@@ -55,7 +55,7 @@ pub use location::{Defects, Location, LockTimeout, incomplete_etcd};
 pub use member::boot::dirs::RESTORED;
 pub use member::migration::{Progress, Rules};
 pub use member::salvage::Loss;
-pub use mounts::check_mounted;
+pub use mounts::{LocalDirectory, check_mounted};
 pub use restore::{Restore, Restored, restore, restore_without};
 pub use salvage::{BUMP_MARGIN, Salvaged, salvage};
 pub use status::{Status, status};

@@ -3,20 +3,23 @@
 use locks::{Mutex, MutexGuard};
 use node::Handle;
 use node::events::{Event, Kind};
-use proto::quoratepb::{Archiver, Backups, ReportBackupRequest};
+use prost::Message;
+use proto::quoratepb::{Archiver, Backups, LongerRetention, ReportBackupRequest};
 use std::time::{Duration, Instant, SystemTime};
 
 /// An archiver repeats its report every 10 seconds. Reports do not name their sender, so a good one must not erase the
 /// failure of another archiver. Failures expire instead.
 pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(30);
 const FAILURE_CHARACTERS_MAX: usize = 1000;
+/// A path has at most half as many.
+const LONGER_BYTES_MAX: usize = 8 << 10;
 
 #[derive(Default)]
 struct Known {
     backups: Backups,
     own: Archiver,
     reported: Option<(Instant, String)>,
-    retain_seconds: Option<(Instant, u64)>,
+    retention: Option<(Instant, u64, Option<LongerRetention>)>,
     /// When any archiver has last failed.
     failed: Option<Instant>,
 }
@@ -33,9 +36,10 @@ pub(crate) fn known(handle: &Handle) -> Backups {
 pub(crate) fn archiver(handle: &Handle) -> Archiver {
     let known = locked(handle);
     let reported = known.reported.clone().filter(|(at, _)| at.elapsed() < REPORT_LIFETIME);
-    let retain = known.retain_seconds.filter(|(at, _)| at.elapsed() < REPORT_LIFETIME);
+    let retention = known.retention.clone().filter(|(at, ..)| at.elapsed() < REPORT_LIFETIME);
     Archiver {
-        reported_retain_seconds: retain.map_or(0, |(_, seconds)| seconds),
+        reported_retain_seconds: retention.as_ref().map_or(0, |(_, seconds, _)| *seconds),
+        reported_longer: retention.and_then(|(.., longer)| longer),
         reported_failure: reported.map(|(_, text)| text).unwrap_or_default(),
         ..known.own.clone()
     }
@@ -53,9 +57,10 @@ pub fn set_archive_unencrypted(handle: &Handle, is_unencrypted: bool) {
     locked(handle).own.is_unencrypted = is_unencrypted;
 }
 
-/// Records whether it would write to the device that has this member's data.
-pub fn set_archive_on_data_disk(handle: &Handle, is_on_data_disk: bool) {
-    locked(handle).own.is_on_data_disk = is_on_data_disk;
+/// Records where it would write. See the fields of [`Archiver`].
+pub fn set_archive_place(handle: &Handle, local_id: u64, is_on_data_disk: bool) {
+    let own = &mut locked(handle).own;
+    (own.local_id, own.is_on_data_disk) = (local_id, is_on_data_disk);
 }
 
 /// A client has been sent a complete snapshot.
@@ -68,7 +73,8 @@ pub(crate) fn record_report(handle: &Handle, report: &ReportBackupRequest) {
     let (mut known, now) = (locked(handle), inspect::seconds(SystemTime::now()));
     record_failure(handle, &mut known, &report.failure);
     known.backups.report_time = now;
-    known.retain_seconds = Some((Instant::now(), report.retain_seconds));
+    let longer = report.longer.clone().filter(|it| it.encoded_len() <= LONGER_BYTES_MAX);
+    known.retention = Some((Instant::now(), report.retain_seconds, longer));
     if report.is_restorable {
         known.backups.archive_time = known.backups.archive_time.max(now - report.age_seconds as f64);
     }

@@ -26,7 +26,7 @@ mod rpc;
 mod status;
 mod waiting;
 
-pub use backups::{set_archive_on_data_disk, set_archive_unencrypted, set_archiver};
+pub use backups::{set_archive_place, set_archive_unencrypted, set_archiver};
 pub use expiry::watch_client_certificates;
 pub use http::debug::profile_page;
 pub use inspection::{can_archive, serve_inspection};

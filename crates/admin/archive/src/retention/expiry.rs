@@ -67,11 +67,12 @@ pub enum Expired {
 }
 
 /// The timelines that have expired objects.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Expiry(pub BTreeMap<TimelineId, Expired>);
 
 impl Expiry {
-    /// Keeps the states within each timeline's retention or within `least`, and the last snapshot before them.
+    /// Keeps the states within each timeline's retention or within `least`, and the last snapshot before them. Its limits
+    /// override both.
     pub fn new(
         catalog: &Catalog,
         least: Option<Retain>,
@@ -83,7 +84,8 @@ impl Expiry {
         let mut periods = Periods::new();
         for timeline in catalog.timelines.values() {
             let recorded = retention(catalog, &heads, timeline, age);
-            periods.insert(&timeline.id, recorded.max(least.unwrap_or(recorded)).period().unwrap_or(Duration::MAX));
+            let retain = timeline.limited(recorded.max(least.unwrap_or(recorded)));
+            periods.insert(&timeline.id, retain.period().unwrap_or(Duration::MAX));
         }
 
         let mut expiry = Expiry(BTreeMap::new());
@@ -92,8 +94,12 @@ impl Expiry {
             let expired = match rules::deletion(kinship(timeline), standing) {
                 Deletion::Nothing => None,
                 Deletion::OldSnapshots => {
+                    let period = |time: Time| {
+                        let limits = timeline.limits.iter().filter(|limit| time <= limit.label.until);
+                        limits.map(|limit| limit.label.period).fold(periods[id], Duration::min)
+                    };
                     let snapshots = timeline.spans().map(|span| span.snapshot());
-                    snapshots.rev().find(|it| age(timeline, it.time) >= periods[id]).map(Expired::Before)
+                    snapshots.rev().find(|it| age(timeline, it.time) >= period(it.time)).map(Expired::Before)
                 }
                 Deletion::Everything => Some(Expired::All),
             };
@@ -123,7 +129,7 @@ impl Expiry {
             Label::Manifest(manifest) => manifest.time < first.time,
             Label::Part(part) => part.time < first.time,
             Label::Index(block) => block <= first.sequence / BLOCK,
-            Label::Record(_) => false,
+            Label::Record(_) | Label::Limit(_) => false,
         }
     }
 }

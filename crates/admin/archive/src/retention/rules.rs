@@ -1,6 +1,6 @@
 //! The two tables that decide what is deleted. The other modules only find out which row applies.
 
-use crate::record::Link;
+use crate::record::{Link, Retain};
 
 /// What shows that the archiver's cluster continues an earlier timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,45 +12,15 @@ pub enum Proof {
     AllWrites,
 }
 
-/// Who has written that timeline.
-#[derive(Clone, Copy)]
-pub enum Writer {
-    /// One that may still run.
-    Running,
-    /// This archiver, before a restart. A timeline without a record has no other owner, and counts too.
-    Same,
-    /// One of several that have run side by side in this place.
-    Neighbour,
-    /// One in another place, container or boot. This cluster may be a copy of its cluster.
-    Stranger,
-}
-
-/// How the archiver's period differs from that of the timeline.
-#[derive(Clone, Copy)]
-pub enum Change {
-    Equal,
-    Longer,
-    Shorter,
-    /// It is shorter, but `--retain` is missing or ambiguous.
-    ShorterInDoubt,
-}
-
-/// Decides how the archiver's timeline is linked to an earlier one. Only [`Link::Owned`] can shorten a period.
-pub fn link(proof: Proof, writer: Writer, change: Change) -> Link {
-    match (proof, writer, change) {
-        (Proof::Missing, _, _) => Link::Separate,
-        (Proof::LastState, _, _) => Link::Passed,
+/// Decides how the archiver's timeline is linked to an earlier one. No link shortens a period.
+pub fn link(proof: Proof, has_ended: bool, own: Retain, earlier: Retain) -> Link {
+    match proof {
+        Proof::Missing => Link::Separate,
+        Proof::LastState => Link::Passed,
         // A link holds only until the timeline grows. It is recorded now, because a compaction ends the proof.
-        (Proof::AllWrites, Writer::Running, _) => Link::Passed,
-        (Proof::AllWrites, Writer::Same, Change::Equal | Change::Longer | Change::Shorter) => Link::Owned,
-        (Proof::AllWrites, Writer::Same, Change::ShorterInDoubt) => Link::Succeeded,
-        (Proof::AllWrites, Writer::Neighbour, Change::Equal) => Link::Included,
-        (Proof::AllWrites, Writer::Neighbour, Change::Longer | Change::Shorter | Change::ShorterInDoubt) => {
-            Link::Succeeded
-        }
-        (Proof::AllWrites, Writer::Stranger, Change::Equal | Change::Longer) => Link::Included,
-        // A clone must not shorten the backup of its original.
-        (Proof::AllWrites, Writer::Stranger, Change::Shorter | Change::ShorterInDoubt) => Link::Succeeded,
+        Proof::AllWrites if !has_ended => Link::Passed,
+        Proof::AllWrites if own < earlier => Link::Succeeded,
+        Proof::AllWrites => Link::Included,
     }
 }
 

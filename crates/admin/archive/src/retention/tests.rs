@@ -29,11 +29,6 @@ struct Site {
     has_digests: bool,
     /// Earlier revisions have no digest.
     compacted: i64,
-    is_full: bool,
-    /// Each new archiver has a place of its own.
-    is_elsewhere: bool,
-    boot: u64,
-    place: u64,
     is_ambiguous: bool,
 }
 
@@ -45,6 +40,7 @@ struct Archiver {
     offset: i64,
     record: Record,
     chunks: i64,
+    longer: Option<String>,
 }
 
 impl Site {
@@ -52,10 +48,8 @@ impl Site {
         let id = TimelineId { cluster: 1, name: format!("{:020}-{}", self.time(offset).0, self.owners.len()) };
         self.owners.insert(id.clone(), cluster);
         let lineage = self.lineage(cluster).map(|it| it.to_string()).unwrap_or_default();
-        self.place += u64::from(self.is_elsewhere);
-        let record =
-            Record { heartbeat: HOUR as u64, lineage, boot: self.boot, place: self.place, ..Record::default() };
-        let mut archiver = Archiver { id, cluster, given, offset, record, chunks: 0 };
+        let record = Record { heartbeat: HOUR as u64, lineage, ..Record::default() };
+        let mut archiver = Archiver { id, cluster, given, offset, record, chunks: 0, longer: None };
         self.review(&mut archiver);
         archiver
     }
@@ -95,15 +89,8 @@ impl Site {
             false if self.owners[&timeline.id] == archiver.cluster => Proof::LastState,
             false => Proof::Missing,
         };
-        let observer = Observer {
-            id: &archiver.id,
-            now,
-            given: archiver.given,
-            proof,
-            is_ambiguous: self.is_ambiguous,
-            is_running: &|_| false,
-            is_full: self.is_full,
-        };
+        let observer =
+            Observer { id: &archiver.id, now, given: archiver.given, proof, is_ambiguous: self.is_ambiguous };
         // As at a real location, the records of included timelines are not read.
         let (mut read, mut later) = (self.catalog.clone(), Vec::<&Timeline>::new());
         for timeline in read.timelines.values_mut().rev() {
@@ -114,6 +101,17 @@ impl Site {
         }
         let expiry = observer.review(&mut read, &mut archiver.record);
         self.catalog.assume(&archiver.id, now, &archiver.record);
+        archiver.longer = observer.longer(&read, &archiver.record).map(|it| it.id.name.clone());
+        self.remove(&expiry);
+    }
+
+    fn prune(&mut self, id: Option<&str>, retain: Option<Retain>) {
+        let plan = Plan::of(self.catalog.clone(), id, retain, self.time(0)).unwrap();
+        self.remove(&plan.expiry);
+        plan.limits.into_iter().for_each(|name| self.catalog.add(name, 0));
+    }
+
+    fn remove(&mut self, expiry: &Expiry) {
         self.catalog.timelines.retain(|id, _| expiry.0.get(id) != Some(&Expired::All));
         let names = self.catalog.timelines.values().flat_map(Timeline::objects).map(|(name, _)| name);
         for name in names.filter(|name| expiry.covers(name)).collect::<Vec<_>>() {
@@ -202,7 +200,7 @@ fn an_incomplete_snapshot_replaces_no_complete_one() {
     let mut site = Site::default();
     site.session(1, hours(100), 0, 8);
     site.catalog.timelines.values_mut().for_each(|timeline| timeline.manifests.truncate(1));
-    site.start(1, hours(1), 0);
+    site.prune(None, hours(1));
     assert_eq!(site.oldest(1), 1);
 }
 
@@ -217,16 +215,73 @@ fn a_second_archiver_shortens_nothing_of_the_first() {
 }
 
 #[test]
-fn a_full_location_is_freed_before_the_first_snapshot_but_keeps_the_newest_state() {
+fn a_prune_frees_the_timeline_of_a_killed_archiver_but_keeps_the_newest_state() {
     let mut site = Site::default();
     let mut killed = site.start(1, Some(Retain::Forever), 0);
     site.run(20, &mut [&mut killed]);
-    site.is_full = true;
     let mut archiver = site.start(1, hours(5), 0);
+    assert_eq!(site.oldest(1), 1);
+
+    site.prune(None, hours(5));
     assert_eq!(site.oldest(1), 13);
     site.run(1000, &mut []);
     site.review(&mut archiver);
     assert_eq!(site.oldest(1), 17);
+}
+
+#[test]
+fn a_shorter_setting_applies_to_new_data_and_a_prune_to_the_rest() {
+    let mut site = Site::default();
+    [Some(Retain::Forever), Some(Retain::Forever), hours(100)].into_iter().for_each(|it| site.session(1, it, 0, 4));
+    let mut archiver = site.start(1, hours(30), 0);
+    site.run(8, &mut [&mut archiver]);
+
+    site.prune(archiver.longer.as_deref(), hours(30));
+    site.review(&mut archiver);
+    assert_eq!((site.oldest(1), archiver.longer.as_deref()), (1, None));
+
+    // Neither a restart without the flag nor a longer setting brings the old period back.
+    site.stop(archiver);
+    site.session(1, None, 0, 19);
+    assert_eq!(site.oldest(1), 9);
+    site.session(1, Some(Retain::Forever), 0, 10);
+    assert_eq!(site.oldest(1), 13);
+}
+
+#[test]
+fn a_prune_beside_the_archiver_shortens_only_what_exists() {
+    let mut site = Site::default();
+    let mut archiver = site.start(1, hours(100), 0);
+    site.run(20, &mut [&mut archiver]);
+
+    site.prune(None, hours(10));
+    assert_eq!(site.oldest(1), 9);
+    site.run(50, &mut [&mut archiver]);
+    assert_eq!(site.oldest(1), 17);
+
+    site.stop(archiver);
+    assert_eq!(site.start(1, None, 0).record.retain(), hours(100).unwrap());
+}
+
+#[test]
+fn a_prune_keeps_the_state_before_an_outage_within_its_period() {
+    let mut site = Site::default();
+    site.session(1, hours(500), 0, 9);
+    site.run(100, &mut []);
+    site.session(1, hours(10), 0, 2);
+
+    site.prune(None, hours(10));
+    assert_eq!(site.oldest(1), 9);
+}
+
+#[test]
+fn a_prune_of_one_history_shortens_nothing_of_another() {
+    let mut site = Site::default();
+    [2, 1].into_iter().for_each(|cluster| site.session(cluster, hours(100), 0, 12));
+
+    site.prune(site.owners.keys().next_back().map(|id| id.name.clone()).as_deref(), hours(2));
+    site.session(1, hours(2), 0, 10);
+    assert_eq!((site.oldest(2), site.oldest(1)), (1, 29));
 }
 
 #[test]
@@ -253,16 +308,6 @@ fn a_fork_continues_only_what_was_written_before_it() {
 }
 
 #[test]
-fn a_full_location_gives_no_right_to_the_timeline_of_another_archiver() {
-    let mut site = Site::default();
-    let mut stuck = site.start(1, Some(Retain::Forever), 0);
-    site.run(20, &mut [&mut stuck]);
-    (site.is_full, site.is_elsewhere) = (true, true);
-    site.session(1, hours(2), 0, 10);
-    assert_eq!(site.oldest(1), 1);
-}
-
-#[test]
 fn a_prune_is_misled_neither_by_a_wrong_date_nor_by_an_unproven_lengthening() {
     for (given, offsets) in [(hours(2), [YEAR, 0]), (hours(2), [0, -YEAR]), (Some(Retain::Forever), [0, 0])] {
         let mut site = Site { is_etcd: true, ..Site::default() };
@@ -275,7 +320,7 @@ fn a_prune_is_misled_neither_by_a_wrong_date_nor_by_an_unproven_lengthening() {
 
 #[test]
 fn a_takeover_with_an_outdated_flag_shortens_nothing() {
-    let mut site = Site { is_elsewhere: true, ..Site::default() };
+    let mut site = Site::default();
     site.session(1, Some(Retain::Forever), 0, 10);
     site.session(1, hours(2), 0, 10);
     assert_eq!(site.oldest(1), 1);
@@ -309,40 +354,24 @@ fn a_running_archiver_shortens_nothing_of_one_that_comes_and_goes() {
 }
 
 #[test]
-fn a_copy_cannot_shorten_what_it_has_adopted() {
-    let mut site = Site { is_elsewhere: true, ..Site::default() };
-    site.session(1, Some(Retain::Forever), 0, 5);
-    site.session(1, None, 0, 5);
-    site.is_elsewhere = false;
-    let mut copy = site.start(1, hours(2), 0);
-    site.is_elsewhere = true;
-    site.run(10, &mut [&mut copy]);
-    assert_eq!((site.oldest(1), site.catalog.timelines.len()), (1, 2));
-}
-
-#[test]
-fn the_clone_of_a_disk_shortens_nothing_of_its_stopped_original() {
-    for (first, is_full) in [(hours(2), false), (hours(2), true), (None, false), (None, true)] {
+fn no_series_of_restarts_shortens_a_period() {
+    for first in [hours(2), None] {
         let mut site = Site::default();
         site.session(1, Some(Retain::Forever), 0, 10);
-        (site.boot, site.is_full) = (1, is_full);
         [first, hours(2), hours(1)].into_iter().for_each(|given| site.session(1, given, 0, 10));
-        assert_eq!((site.oldest(1), site.catalog.timelines.len()), (1, 2), "{first:?}, {is_full}");
+        assert_eq!(site.oldest(1), 1, "{first:?}");
     }
 }
 
 #[test]
-fn an_unchanged_retention_reaches_across_reboots() {
+fn an_unchanged_retention_reaches_across_restarts() {
     let mut site = Site::default();
-    for boot in 0..3 {
-        site.boot = boot;
-        site.session(1, hours(4), 0, 10);
-    }
+    (0..3).for_each(|_| site.session(1, hours(4), 0, 10));
     assert_eq!((site.oldest(1), site.catalog.timelines.len()), (25, 1));
 }
 
 #[test]
-fn of_three_archivers_in_one_place_each_timeline_keeps_its_recorded_period() {
+fn of_three_archivers_each_timeline_keeps_its_recorded_period() {
     let mut site = Site::default();
     let archivers = [Some(Retain::Forever), hours(100), hours(50)].map(|given| site.start(1, given, 0));
     let (ids, mut archivers) = (archivers.each_ref().map(|it| it.id.clone()), Vec::from(archivers));
@@ -358,8 +387,8 @@ fn of_three_archivers_in_one_place_each_timeline_keeps_its_recorded_period() {
 }
 
 #[test]
-fn after_a_shorter_period_in_a_new_pod_the_old_timelines_expire_at_their_own() {
-    let mut site = Site { is_elsewhere: true, ..Site::default() };
+fn after_a_shorter_period_the_old_timelines_expire_at_their_own() {
+    let mut site = Site::default();
     (0..2).for_each(|_| site.session(1, hours(30), 0, 8));
 
     site.session(1, hours(2), 0, 15);
@@ -384,8 +413,6 @@ fn without_a_proof_only_the_newest_state_stays_and_nobody_is_asked() {
         given: archiver.given,
         is_ambiguous: false,
         proof: &|_| Proof::Missing,
-        is_running: &|_| false,
-        is_full: false,
     };
     assert!(observer.leftover(&site.catalog, &archiver.record).is_none());
 }
@@ -429,9 +456,9 @@ fn an_ambiguous_period_shortens_and_removes_nothing_until_it_is_corrected() {
 }
 
 #[test]
-fn with_a_new_pod_at_each_start_every_state_stays_for_its_period_and_then_goes() {
+fn across_restarts_every_state_stays_for_its_period_and_then_goes() {
     for seed in 0..30 {
-        let (mut random, mut site) = (Rng::with_seed(seed), Site { is_elsewhere: true, ..Site::default() });
+        let (mut random, mut site) = (Rng::with_seed(seed), Site::default());
         let mut promises = Vec::new();
         for _ in 0..12 {
             let (period, first) = (random.choice([2, 9, 30]).unwrap(), site.hour + 1);
@@ -446,14 +473,4 @@ fn with_a_new_pod_at_each_start_every_state_stays_for_its_period_and_then_goes()
         site.session(1, hours(2), 0, 35);
         assert_eq!(site.catalog.timelines.len(), 1, "seed {seed}");
     }
-}
-
-#[test]
-fn a_restart_in_place_frees_space_beside_the_timeline_of_an_earlier_boot() {
-    let mut site = Site::default();
-    site.session(1, hours(100), 0, 4);
-
-    site.boot = 1;
-    [50, 100, 2].into_iter().for_each(|period| site.session(1, hours(period), 0, 4));
-    assert_eq!((site.oldest(1), site.catalog.timelines.len()), (1, 2));
 }

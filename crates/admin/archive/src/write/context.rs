@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use proto::quoratepb::LongerRetention;
 use quorate_client::Client;
 use store::Lineage;
 use tokio::sync::{Notify, watch};
@@ -41,8 +42,6 @@ pub struct Settings {
     pub temp_dir: PathBuf,
     /// The time limit of a short request to the cluster.
     pub request_timeout: Duration,
-    /// With the host name, they identify this archiver across restarts. The socket of a member changes at each.
-    pub endpoints: Vec<String>,
 }
 
 /// Something for the archiver's log.
@@ -103,6 +102,8 @@ pub struct Position {
     pub followed: Option<Followed>,
     /// `None` until the archive was read.
     pub retain: Option<Retain>,
+    /// An earlier part of its history that keeps a longer period.
+    pub longer: Option<LongerRetention>,
     /// Whether the last upload has found no space.
     pub is_full: bool,
     /// The newest manifest, while it and all later chunks are believed to exist.
@@ -190,8 +191,8 @@ impl Context {
         let cause = [Source::Store, Source::Snapshot, Source::Cluster].into_iter().find_map(|it| self.lasting(it));
         Health::Blocked(match (cause, self.metrics.age(self.now())) {
             (Some(cause), _) if self.position().is_full => format!(
-                "{cause}. To free space, list the histories with `etcdutl archive prune LOCATION`, and repeat that with \
-                 --timeline and a shorter --retain"
+                "{cause}. To free space, run `etcdutl archive prune {} --retain PERIOD` with a shorter period",
+                syntax::shell_operand(self.location.absolute().as_bytes())
             ),
             (Some(cause), _) => cause,
             (_, Some(age)) if age <= AGE_MAX + self.settings.interval => return Health::Working,

@@ -11,14 +11,14 @@ use super::health::{Health, Source};
 use crate::Retain;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A change between restorable and not, or between failing and not, is reported sooner.
+/// A change of what `doctor` finds is reported sooner.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// For `etcdctl doctor`. Never returns.
 pub async fn to_cluster<T>(client: &Client, context: &Context) -> T {
     let client = client.clone().with_timeout(Some(context.settings.request_timeout));
-    let mut last: Option<(Instant, [bool; 2])> = None;
+    let mut last: Option<(Instant, [bool; 3])> = None;
     loop {
         sleep(CHECK_INTERVAL).await;
         let age = context.metrics.age(context.now());
@@ -28,14 +28,18 @@ pub async fn to_cluster<T>(client: &Client, context: &Context) -> T {
             Health::Blocked(cause) if context.lasting(Source::Cluster).is_none() => cause,
             _ => context.lasting(Source::Retention).unwrap_or_default(),
         };
-        let (has_begun, state) = (context.metrics.timelines.get() > 0, [is_restorable, failure.is_empty()]);
+        let longer = context.position().longer.clone();
+        let (has_begun, state) =
+            (context.metrics.timelines.get() > 0, [is_restorable, failure.is_empty(), longer.is_some()]);
         if !has_begun || last.is_some_and(|(at, was)| was == state && at.elapsed() < REPORT_INTERVAL) {
             continue;
         }
         let period = context.position().retain.and_then(Retain::period);
         let retain_seconds = period.map_or(0, |period| period.as_secs().max(1));
         // etcd does not know the call. Other failures also affect the recording, which reports them.
-        let _ = client.report_backup(ReportBackupRequest { is_restorable, age_seconds, failure, retain_seconds }).await;
+        let _ = client
+            .report_backup(ReportBackupRequest { is_restorable, age_seconds, failure, retain_seconds, longer })
+            .await;
         last = Some((Instant::now(), state));
     }
 }

@@ -143,7 +143,6 @@ mod tests {
             ambiguity: None,
             recipients: crate::Recipients::default(),
             may_stop_encrypting: false,
-            endpoints: Vec::new(),
             temp_dir: Default::default(),
             request_timeout: HOUR,
         }

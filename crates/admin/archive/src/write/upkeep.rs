@@ -1,16 +1,12 @@
 //! Keeps the record of a timeline, applies retention, writes indexes, and notices objects that someone else has deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use backoff::Backoff;
 use prost::Message;
-use rustix::io::Errno;
-use rustix::process::{Pid, test_kill_process};
+use proto::quoratepb::LongerRetention;
 use tokio::time::timeout;
-use twox_hash::XxHash3_64;
 
 use super::context::{Context, Event, Followed, Position};
 use super::health::Source;
@@ -49,11 +45,8 @@ pub struct Upkeep<'a> {
 
 impl Upkeep<'_> {
     pub fn new(context: &Context) -> Upkeep<'_> {
-        let endpoints: BTreeSet<&String> = context.settings.endpoints.iter().collect();
-        let host = XxHash3_64::oneshot(rustix::system::uname().nodename().to_bytes());
-        let place = endpoints.into_iter().fold(host, |hash, it| XxHash3_64::oneshot_with_seed(hash, it.as_bytes()));
         let heartbeat = (context.settings.interval * HEARTBEAT_INTERVALS).as_millis() as u64;
-        let record = Record { heartbeat, place, pid: std::process::id(), boot: boot(), ..Record::default() };
+        let record = Record { heartbeat, ..Record::default() };
         Upkeep {
             context,
             record,
@@ -77,7 +70,8 @@ impl Upkeep<'_> {
             context.may_upload.send_replace(true);
             let min = context.settings.interval;
             let max = self.record.retain().period().map_or(PERIOD_MAX, |retain| PERIOD_MAX.min(retain / 4)).max(min);
-            let max = if self.question.is_some() { max.min(QUESTION_PERIOD).max(min) } else { max };
+            let is_asking = self.question.is_some() || context.position().longer.is_some();
+            let max = if is_asking { max.min(QUESTION_PERIOD).max(min) } else { max };
             let is_done = result.is_ok() && self.stored.as_ref() == Some(&self.record);
             retry = if is_done { Duration::ZERO } else { Backoff { min, max }.after(retry) };
             pause = if is_done { max } else { retry };
@@ -121,19 +115,24 @@ impl Upkeep<'_> {
             given: context.settings.retain,
             is_ambiguous: context.settings.ambiguity.is_some(),
             proof: &proof,
-            is_running: &|it| it.heartbeat > 0 && is_other_process(it.pid),
-            is_full: position.is_full,
         };
         let expiry = observer.review(&mut catalog, &mut self.record);
         self.question =
             context.settings.ambiguity.clone().or_else(|| question(&observer, &catalog, &self.record)).or(unreadable);
+        context.position().longer = observer.longer(&catalog, &self.record).map(|head| LongerRetention {
+            location: context.location.absolute(),
+            timeline: head.id.name.clone(),
+            recorded: head.limited(head.retain()).to_string(),
+            wanted: self.record.retain().to_string(),
+        });
         if context.position().retain.replace(self.record.retain()).is_none() && !observer.is_ambiguous {
             context.report(Event::Retaining { retain: self.record.retain() });
         }
         for head in catalog.heads_beside(id) {
-            let is_other = self.record.link(head) == Link::Separate || head.retain() > self.record.retain();
+            let retain = head.limited(head.retain());
+            let is_other = self.record.link(head) == Link::Separate || retain > self.record.retain();
             if is_other && self.reported.insert(head.id.clone()) {
-                context.report(Event::OtherHistory { timeline: head.id.name.clone(), retain: head.retain() });
+                context.report(Event::OtherHistory { timeline: head.id.name.clone(), retain });
             }
         }
         // A full location accepts the record only after the deletions.
@@ -241,21 +240,6 @@ fn question(observer: &Observer<'_>, catalog: &Catalog, record: &Record) -> Opti
         "old histories remain, because they have no recorded retention: run `etcdutl archive prune LOCATION --timeline \
          {timeline} --retain {retain}`"
     ))
-}
-
-/// See [`Record::boot`]. Containers share the kernel's id, but each has its own root directory.
-fn boot() -> u64 {
-    let (Ok(kernel), Ok(root)) = (fs::read("/proc/sys/kernel/random/boot_id"), fs::metadata("/")) else {
-        return crate::name::random();
-    };
-    let created = root.created().ok().and_then(|it| it.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    XxHash3_64::oneshot_with_seed(root.ino() ^ created.as_nanos() as u64, &kernel)
-}
-
-/// Whether another process has this id. In a container, each archiver gets the same.
-fn is_other_process(pid: u32) -> bool {
-    let other = i32::try_from(pid).ok().filter(|_| pid != std::process::id()).and_then(Pid::from_raw);
-    other.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
 }
 
 /// Whether the catalog has a snapshot, and the chunks after it up to a number.

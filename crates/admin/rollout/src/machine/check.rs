@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use archive::{Credentials, Location};
+use archive::{Credentials, LocalDirectory, Location};
 use config::Config;
 use syntax::Url;
 use syntax::go::size::si;
@@ -21,7 +21,7 @@ use super::systemd::Unit;
 use super::work::in_time;
 use crate::error::{Error, Result, failed};
 use crate::files::{Files, VARIABLES};
-use crate::wire::{Checked, ROLE_VARIABLE};
+use crate::wire::{Checked, LocalArchive, ROLE_VARIABLE};
 
 /// The role of a process that tries the archive, with the user and the variables of the member.
 pub const ARCHIVE_ROLE: &str = "archive";
@@ -46,6 +46,7 @@ pub fn all(
         errors: Vec::from_iter(archive::check_mounted(&data).err().map(|error| error.to_string())),
         warnings: records.iter().filter(|record| record.level == Level::Warn).map(warning).collect(),
         archive_error: try_archive(&config, files, Account::find()).err().map(|error| error.to_string()),
+        local_archive: local_archive(&config, &data),
         space_error: space_error(&data, data_bytes + FREE_BYTES_MIN),
     };
 
@@ -90,6 +91,14 @@ fn warning(record: &Record) -> (String, Option<String>) {
 
     let unknown = field("key").filter(|_| record.message == config::UNKNOWN_KEY).and_then(|key| key.split('.').next());
     (parts.join(": ").trim_end_matches('?').to_owned(), unknown.map(str::to_ascii_lowercase))
+}
+
+fn local_archive(config: &Config, data: &Path) -> Option<LocalArchive> {
+    let location = config.archive_location.clone().filter(|it| !it.contains("://"))?;
+    let LocalDirectory { id, mount_point } = LocalDirectory::find(Path::new(&location))?;
+
+    let has_data = LocalDirectory::find(data).is_some_and(|it| it.mount_point == mount_point);
+    Some(LocalArchive { location, id, is_mounted: mount_point != Path::new("/") && !has_data })
 }
 
 fn space_error(data: &Path, needed: u64) -> Option<String> {

@@ -6,7 +6,7 @@ use super::change::{Change, conflicts};
 use super::outcome::Plan;
 use crate::files::{self, PEER_AUTHORITIES, SETTINGS, VARIABLES};
 use crate::situation::{Found, Host, Presence, Situation, Wanted};
-use crate::wire::{Installed, UnitState};
+use crate::wire::{Installed, LocalArchive, UnitState};
 
 /// Certificates tolerate an hour. The times in a backup and the expiry of tokens should be much closer.
 const CLOCK_OFFSET_SECONDS_MAX: f64 = 60.0;
@@ -159,6 +159,20 @@ fn preconditions(situation: &Situation, change: &Change, found: &Found, plan: &m
     let is_archive_new =
         change.effects.contains("archive-location") || change.files.iter().any(|name| name == VARIABLES);
     checked.archive_error.iter().for_each(|error| add(change.is_fresh || is_archive_new, error));
+    if let Some(local) =
+        checked.local_archive.as_ref().filter(|it| checked.archive_error.is_none() && !is_shared(situation, it))
+    {
+        // A restore, a recovery or a new host takes its location from a cluster that has it already.
+        let is_restore = situation.members().any(|(.., wanted)| wanted.data_bytes.is_some());
+        let is_chosen =
+            if situation.is_first_start() { !is_restore } else { change.effects.contains("archive-location") };
+        let reason = format!(
+            "the archive {} is on this host's own disk, and would be lost with it. Mount a file system of another \
+             machine there on all hosts, or set archive-location in admin/common.yaml to a bucket",
+            local.location
+        );
+        add(is_chosen, &reason);
+    }
 
     if found.clock_offset.abs() > CLOCK_OFFSET_SECONDS_MAX {
         let offset = duration(found.clock_offset.abs());
@@ -169,4 +183,10 @@ fn preconditions(situation: &Situation, change: &Change, found: &Found, plan: &m
             ),
         );
     }
+}
+
+/// Containers on one machine can share a local directory.
+fn is_shared(situation: &Situation, local: &LocalArchive) -> bool {
+    let mut hosts = situation.members().filter_map(|(_, host, _)| host.found.as_ref().ok());
+    local.is_mounted && hosts.all(|found| found.checked.local_archive.as_ref().is_some_and(|it| it.id == local.id))
 }

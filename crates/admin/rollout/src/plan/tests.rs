@@ -280,6 +280,26 @@ fn a_first_start_needs_all_hosts_and_what_they_check() {
 }
 
 #[test]
+fn a_local_archive_is_refused_only_where_it_is_chosen() {
+    let with = |mut situation: Situation, ids: [u64; 3], is_mounted| {
+        for (number, id) in (1..).zip(ids).filter(|(_, id)| *id != 0) {
+            let local = crate::wire::LocalArchive { id, is_mounted, ..Default::default() };
+            situation.found(number).checked.local_archive = Some(local);
+        }
+        situation
+    };
+
+    for (ids, is_mounted) in [([1, 2, 3], false), ([1, 2, 3], true), ([1, 0, 0], true), ([1, 1, 1], false)] {
+        with(unbegun(), ids, is_mounted).assert_refused("own disk");
+        with(cluster(3).with("archive-location: /b"), ids, is_mounted).assert_refused("own disk");
+        for situation in [cluster(3).with("a: 1"), restored(&[1, 2, 3])] {
+            assert!(with(situation, ids, is_mounted).plan().notes.iter().any(|note| note.contains("own disk")));
+        }
+    }
+    assert_eq!(with(unbegun(), [1, 1, 1], true).plan().notes, [""; 0]);
+}
+
+#[test]
 fn a_cluster_that_has_served_never_begins_again() {
     // An early copy of the folders has the state new, and only a record is left.
     let mut situation = unbegun();

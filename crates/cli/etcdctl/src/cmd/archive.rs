@@ -140,7 +140,6 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
         may_stop_encrypting,
         temp_dir,
         request_timeout,
-        endpoints: session.given_endpoints.clone(),
     };
     let listener = match given(&LISTEN_METRICS, matches).filter(|address| !address.is_empty()) {
         Some(address) => Some(listen(&address).await?),

@@ -23,12 +23,15 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Shows each history with its retention, and asks before it removes what has expired. A history that has not been written
 for longer than its retention is abandoned, and is removed with its newest state. The most recent history never is.
 
+Only this command shortens a recorded retention. With --retain, the states that the archive has now keep the shorter
+period for good. An archiver may run meanwhile, and applies its own setting to later states.
+
 Examples:
   etcdutl archive prune /backup/etcd
-  etcdutl archive prune /backup/etcd --timeline 49a2eee663065f02 --retain 1d
+  etcdutl archive prune /backup/etcd --retain 1d
 ",
     ..CommandSpec::new("prune <location> [options]", "Removes expired objects and abandoned histories").flags(&[
-        Flag { help: "Apply this period once, in place of the recorded retention", ..RETAIN },
+        Flag { help: "Shorten the recorded retention to this period", ..RETAIN },
         Flag { help: "Prune only the history or the cluster whose id begins with this", ..TIMELINE },
         DRY_RUN,
         YES,
@@ -43,6 +46,7 @@ pub async fn run(location: &str, matches: &ArgMatches, format: Format) -> Result
     let plan = Plan::new(&location, given(&TIMELINE, matches).as_deref(), retain).await?;
     drop(progress);
     let (objects, is_text) = (plan.objects(), format != Format::Json);
+    let shortens = plan.histories.iter().any(|history| history.is_shortened);
     if is_text {
         let titles = vec!["last written", "revision", "retention", "to remove", "cluster", "timeline"];
         let table = listing(format, Table { titles, rows: plan.histories.iter().map(row).collect() }, Names::Last);
@@ -53,16 +57,25 @@ pub async fn run(location: &str, matches: &ArgMatches, format: Format) -> Result
                 .to_string(),
         )?;
     }
-    if objects == 0 || DRY_RUN.is_on(matches) {
+    if (objects == 0 && !shortens) || DRY_RUN.is_on(matches) {
         return Ok(());
     }
-    ask(matches, is_text.then_some(&format!("Remove {}? This cannot be undone.", count(objects, "object"))))?;
+
+    let removal = format!("Remove {}", count(objects, "object"));
+    let question = match retain.filter(|_| shortens) {
+        Some(retain) if objects == 0 => format!("Keep these states for only {retain} from now on?"),
+        Some(retain) => format!("{removal}, and keep the other states for only {retain} from now on?"),
+        None => format!("{removal}?"),
+    };
+    ask(matches, is_text.then_some(&format!("{question} This cannot be undone.")))?;
+
     let _progress = Progress::new("removing objects");
     let removed = plan.apply(&location).await?;
-    if is_text { out::line(&format!("Removed {}.", count(removed, "object"))) } else { Ok(()) }
+    let shortened = if shortens { ", and shortened the retention" } else { "" };
+    if is_text { out::line(&format!("Removed {}{shortened}.", count(removed, "object"))) } else { Ok(()) }
 }
 
-fn row(History { cluster, timeline, revision, end, retain, is_abandoned, bytes }: &History) -> Vec<String> {
+fn row(History { cluster, timeline, revision, end, retain, is_abandoned, bytes, .. }: &History) -> Vec<String> {
     let removed = match bytes {
         0 => "nothing".to_owned(),
         _ => format!("{}, {}", if *is_abandoned { "EVERYTHING" } else { "older states" }, si(*bytes)),
@@ -77,9 +90,9 @@ fn row(History { cluster, timeline, revision, end, retain, is_abandoned, bytes }
     ]
 }
 
-fn object(History { cluster, timeline, revision, end, retain, is_abandoned, bytes }: &History) -> Value {
+fn object(History { cluster, timeline, revision, end, retain, is_shortened, is_abandoned, bytes }: &History) -> Value {
     json!({
         "cluster": format!("{cluster:x}"), "timeline": timeline, "lastRevision": revision, "lastWritten": end.rfc_3339(),
-        "retain": retain.to_string(), "abandoned": is_abandoned, "bytes": bytes,
+        "retain": retain.to_string(), "shortened": is_shortened, "abandoned": is_abandoned, "bytes": bytes,
     })
 }

@@ -54,6 +54,7 @@ fn wrong_settings_leave_all_members_running(site: &Site) {
     site.refused(&with("max-txn-op: 1"), &["nothing was changed", "did you mean max-txn-ops"]);
     site.refused(&with("listen-metrics-urls: http://0.0.0.0:22"), &["cannot listen at 0.0.0.0:22"]);
     site.refused(&with("archive-location: /mnt/absent/etcd"), &["has no parent directory"]);
+    site.refused(&with("archive-location: /mnt/etcd"), &["/mnt/etcd is on this host's own disk"]);
     site.refused(&with("archive-location: s3://backups/etcd"), &["needs keys", "admin/archive.env"]);
     site.refused(&with("data-dir: other"), &["would lose its data"]);
     site.refused(&with("initial-cluster-token: other"), &["initial-cluster-token must stay"]);

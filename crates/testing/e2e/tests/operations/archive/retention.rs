@@ -15,7 +15,7 @@ async fn retention_keeps_the_last_state_other_clusters_and_foreign_files() {
     let mut kept = archive.objects("");
 
     let (cluster, client) = single(our_program()).await;
-    let mut archiver = archive.start(&endpoints(&cluster), FAST).await;
+    let mut archiver = archive.start(&endpoints(&cluster), &format!("{FAST} --retain 1s")).await;
     put_stored(&client, &archiver, "k", "expired").await;
     archiver.stop().await;
     let expired: Vec<_> = archive.objects("").into_iter().filter(|file| !kept.contains(file)).collect();
@@ -178,13 +178,17 @@ async fn forgotten_flag(program: PathBuf, recorded: &str) {
     assert!(old.iter().all(|file| file.exists()));
 
     let mut archiver = archive.start(&endpoints(&cluster), SHORT).await;
-    until("a given retention applies", async || (!old.iter().any(|file| file.exists())).then_some(())).await;
+    archiver.logged("removed expired objects").await;
+    assert!(old.iter().all(|file| file.exists()));
+
+    archive.etcdutl("prune --yes --retain 300ms").await.expect(0, &[]);
+    until("the pruned retention applies", async || (!old.iter().any(|file| file.exists())).then_some(())).await;
     archiver.stop().await;
     archive.expect("", &cluster.client(), 3).await;
 }
 
 #[tokio::test]
-async fn only_a_given_flag_shortens_the_retention() {
+async fn only_a_prune_shortens_the_retention() {
     tokio::join!(forgotten_flag(our_program(), "90d"), forgotten_flag(our_program(), "unknown"));
 }
 
@@ -400,15 +404,12 @@ mod privileged {
     use testkit::small_disk::SmallDisk;
 
     #[tokio::test]
-    async fn a_shorter_retention_frees_a_full_location() {
+    async fn a_prune_frees_a_full_location_beside_the_archiver() {
         let ((cluster, client), mut archive) = (single(our_program()).await, Archive::new());
         let disk = SmallDisk::mount(archive.location.as_ref(), "size=32m");
         archive.prefix = disk.entry().join(" ");
-        let [mut first, mut second] = ["--interval 500ms --snapshot-interval 50ms", SHORT].map(|flags| {
-            let mut archiver = archive.plan(&endpoints(&cluster), flags);
-            disk.attach_to(&mut archiver.process);
-            archiver
-        });
+        let mut first = archive.plan(&endpoints(&cluster), "--interval 500ms --snapshot-interval 50ms");
+        disk.attach_to(&mut first.process);
         put(&client, "large", noise(100_000)).await;
         first.process.start();
         first.stored(1).await;
@@ -418,10 +419,12 @@ mod privileged {
         disk.fill();
         let last = put(&client, "k", "last").await;
         first.logged("the store has failed").await;
+
+        // Nothing has expired yet, so no deletion makes space for the new period.
+        archive.etcdutl("prune --yes --retain 1d").await.expect(0, &["Removed 0 objects, and shortened"]);
+        archive.etcdutl("prune --yes --retain 1ms").await.expect(0, &["older states"]);
+        first.stored(last).await;
         first.process.crash();
-        second.process.start();
-        second.stored(last).await;
-        second.process.crash();
         archive.expect("", &client, last).await;
     }
 }

@@ -41,6 +41,20 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
 }
 
 #[tokio::test]
+async fn doctor_prints_the_command_that_shortens_older_data() {
+    let mut setup = start_with("settings-shorter", "--retain=90d").await;
+    expect_archived(&setup).await;
+    setup.admin("sed -i s/retain=90d/retain=30d/ cluster/m1/etcd.yaml").await;
+    setup.restart().await;
+
+    let finding = setup.expect_finding("", "longer-retention").await;
+    assert!(finding.contains("they have 90d, and new data has 30d"), "{finding}");
+    let command = "etcdctl doctor | grep -o 'etcdutl archive prune.*' | sed 's/$/ --yes/' | (cd /; sh)";
+    assert!(setup.admin(command).await.contains("shortened the retention"));
+    assert!(!setup.admin("etcdutl archive prune backup").await.contains("90d"));
+}
+
+#[tokio::test]
 async fn an_ambiguous_retention_still_archives_and_is_a_finding() {
     for period in ["1M", "1m"] {
         let setup = start_with(&format!("settings-ambiguous-{period}"), &format!("--retain {period}")).await;
@@ -67,4 +81,14 @@ async fn a_second_list_keeps_the_encryption_and_leaves_the_retention_to_the_oper
     setup.refused("etcdutl archive verify backup", "--identity").await;
     assert!(setup.expect_finding("", "archiver-fails").await.contains("the last lacks --retain=1s"));
     assert!(setup.admin("etcdutl archive prune backup").await.contains(" 7d "));
+}
+
+#[tokio::test]
+async fn a_directory_that_the_members_do_not_share_is_a_finding() {
+    let mut setup = super::archiver::start("settings-local", 2).await;
+    setup.expect_no_finding().await;
+
+    setup.admin("sed -i 's,^archive-location: .*backup,&2,' cluster/m2/etcd.yaml").await;
+    setup.restart().await;
+    assert!(setup.expect_finding("", "local-archive").await.contains("on m"));
 }
