@@ -31,6 +31,15 @@ pub fn check(config: &Config) -> Result<(), String> {
         return Ok(());
     }
 
+    if let Some(ignored) = config.ignored_data_dir.as_ref().filter(|it| has_data(it)) {
+        return Err(format!(
+            "this member would begin empty in {}, because --data-dir and ETCD_DATA_DIR are ignored beside a configuration \
+             file. {} has the data of a member: to use it, set data-dir in that file",
+            config.data_dir.display(),
+            ignored.display()
+        ));
+    }
+
     let places = Places::of(config);
     refuse_own_data(&places)?;
     refuse_snapshot(config)?;

@@ -166,17 +166,9 @@ pub fn pair(flags: &[String; 2], certificate: Option<&Path>, key: Option<&Path>)
 }
 
 fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -> Result<Server, StartError> {
-    let is_requested = side.needs_certificate || side.authorities.is_some();
-    let needs_certificate = side.requires_certificates();
-    if is_requested && !needs_certificate {
-        tracing::warn!(
-            "client certificates are not required, because --{}auto-tls generates the member's certificate",
-            side.prefix
-        );
-    }
     let settings = ServerSettings {
         pair,
-        clients: needs_certificate.then(|| trust(side)).transpose()?,
+        clients: side.requires_certificates().then(|| trust(side)).transpose()?,
         protocol: protocol(security)?,
         alpn_protocols: alpn.to_vec(),
     };

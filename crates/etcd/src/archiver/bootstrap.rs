@@ -5,14 +5,14 @@
 //! `cluster restore` would likewise return to the state of that restore.
 
 use archive::{Credentials, Location};
-use config::{Config, InitialRestore};
+use config::{ClusterState, Config, InitialRestore};
 use std::path::Path;
 use std::time::Duration;
 use syntax::shell_word;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Without `--archive-exclusive`, a store that cannot be read only causes a warning.
+/// A store that cannot be read stops only a cluster that would begin empty. It does not hold up a restored one.
 pub(crate) async fn check(config: &Config, cluster_id: u64, known: i64) -> Result<(), String> {
     let Some(location) = config.archive_location.as_ref().filter(|_| !config.begin_anew) else { return Ok(()) };
     // A higher revision is that of running peers.
@@ -38,6 +38,12 @@ pub(crate) async fn check(config: &Config, cluster_id: u64, known: i64) -> Resul
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("it has not answered within {} s", TIMEOUT.as_secs()),
     };
+    if known <= 1 && config.initial_cluster_state == ClusterState::New {
+        return Err(format!(
+            "the archive {location} may have data of this cluster, and cannot be read: {error}. Mend that. To begin an \
+             empty cluster all the same, set `begin-anew: true` for this start"
+        ));
+    }
     tracing::warn!(location, error, "cannot check whether the archive has data of this cluster; starting all the same");
     Ok(())
 }

@@ -66,6 +66,10 @@ pub fn protocol(matches: &ArgMatches) -> Result<Protocol, String> {
 /// TLS for the port of clients and for that of metrics, if a flag asks for it.
 pub fn acceptors(matches: &ArgMatches, protocol: Protocol) -> Result<Option<(TlsAcceptor, TlsAcceptor)>, String> {
     let (authorities, revoked) = (path(TRUSTED_CA_FILE, matches), path(CLIENT_CRL_FILE, matches));
+    if revoked.is_some() && authorities.is_none() {
+        return Err("--client-crl-file needs --trusted-ca-file".to_owned());
+    }
+
     let pair = match pair_of(CERT_FILE, KEY_FILE, matches)? {
         Some(pair) => pair,
         None if authorities.is_some() => return Err("--trusted-ca-file needs --cert-file and --key-file".to_owned()),

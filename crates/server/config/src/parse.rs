@@ -111,7 +111,7 @@ fn configure(
     }
 
     let config = Config::new(&values, read, records).map_err(|error| guards::explain(error, ignored))?;
-    guards::check(&config, &values, ignored)?;
+    guards::check(&config, &values, ignored, read)?;
     Ok(config)
 }
 
@@ -140,10 +140,18 @@ fn from_file(
             settings.values.given.entry(name).or_insert(value);
         }
     }
+
+    let variable = environment.iter().find(|(name, _)| name == "ETCD_DATA_DIR").map(|(_, path)| path.clone());
+    let data_dir = given.get("data-dir").map(Value::to_string).or(variable);
+    let ignored_data_dir = data_dir.filter(|_| !settings.values.is_given("data-dir")).map(Into::into);
+
     records.append(&mut settings.records);
     settings.ignored.extend(guards::beside_file(&given, environment));
     match configure(settings.values.clone(), &settings.ignored, read, &mut records) {
-        Ok(config) => Ok(Action::Run(Box::new(config), records)),
+        Ok(mut config) => {
+            config.ignored_data_dir = ignored_data_dir;
+            Ok(Action::Run(Box::new(config), records))
+        }
         Err(message) => Err(Exit::refused(records, settings.locate(&message))),
     }
 }

@@ -62,6 +62,8 @@ pub struct Config {
     pub name: String,
     /// The data directory.
     pub data_dir: PathBuf,
+    /// That of a flag or a variable beside a configuration file without one.
+    pub ignored_data_dir: Option<PathBuf>,
     /// The directory of the write-ahead log, if it is outside the data directory.
     pub wal_dir: Option<PathBuf>,
     /// Listen URLs for peers. Never empty.

@@ -36,7 +36,7 @@ pub struct Settings {
     pub max_concurrent_streams: u32,
     /// `--grpc-keepalive-interval` and `--grpc-keepalive-timeout`
     pub keepalive: (Duration, Duration),
-    /// `--cors`: origins whose scripts may read responses. Empty allows all.
+    /// `--cors`: origins whose scripts may read responses. Empty or `*` allows all, but empty keeps them from the API.
     pub cors: Vec<String>,
     /// `--host-whitelist`: host names allowed in HTTP requests without TLS. Empty allows all.
     pub host_whitelist: Vec<String>,

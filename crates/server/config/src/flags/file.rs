@@ -75,6 +75,12 @@ impl Settings {
         if let Some(line) = document.next {
             self.warn("only the part of the configuration file before the second --- is read", line, "---", "");
         }
+        for node in &document.later {
+            if let Tree::Map(entries) = &node.value {
+                entries.iter().for_each(|entry| self.note_ignored("", entry));
+            }
+        }
+
         match document.root.as_deref() {
             None => self.warn_empty(),
             Some(Node { value: Tree::Scalar { text, is_quoted: false }, .. }) if scalar::is_null(text) => {

@@ -3,8 +3,8 @@
 use super::hint;
 use super::table::{FLAGS, Flag, keys};
 
-/// The flags that restrict who is served.
-const GUARDS: [&str; 14] = [
+/// The flags that restrict who is served, or who can read the backup.
+const GUARDS: [&str; 15] = [
     "client-cert-auth",
     "trusted-ca-file",
     "client-crl-file",
@@ -19,6 +19,7 @@ const GUARDS: [&str; 14] = [
     "initial-root-password-file",
     "cors",
     "host-whitelist",
+    "archive-recipient",
 ];
 
 /// A shorter name is close to unrelated ones. Kubernetes sets `ETCD_PORT`, which is two edits from `cors`.
@@ -27,6 +28,7 @@ const MISSPELT_BYTES_MIN: usize = 10;
 /// A guard with a restricting value that has no effect.
 pub(crate) struct Ignored {
     pub flag: &'static Flag,
+    pub value: String,
     /// Where the value is, and what to do.
     pub remedy: String,
 }
@@ -35,7 +37,7 @@ impl Ignored {
     /// `None` unless the flag is a guard, and `value` turns it on.
     pub fn new(flag: &'static Flag, value: &str, remedy: String) -> Option<Ignored> {
         let is_off = ["", "*", "0", "f", "false", "n", "no", "off"].contains(&value.trim().to_lowercase().as_str());
-        (GUARDS.contains(&flag.name) && !is_off).then_some(Ignored { flag, remedy })
+        (GUARDS.contains(&flag.name) && !is_off).then_some(Ignored { flag, value: value.to_owned(), remedy })
     }
 }
 

@@ -328,7 +328,7 @@ pub const FLAGS: &[Flag] = &[
     works(Security, "cipher-suites", List, "", "Comma-separated list of supported TLS cipher suites between client/server and peers."),
     works(Security, "tls-min-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "TLS1.2", "Minimum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3."),
     works(Security, "tls-max-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "", "Maximum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3 (empty: the newest)."),
-    works(Security, "cors", Origins, "*", "Comma-separated whitelist of origins for CORS, or cross-origin resource sharing, (empty or * means allow all)."),
+    works(Security, "cors", Origins, "*", "Comma-separated whitelist of origins for CORS, or cross-origin resource sharing. Other websites can use the API only if this is given (* means allow all)."),
     works(Security, "host-whitelist", List, "*", "Acceptable hostnames from HTTP client requests, if server is not secure (empty or * means allow all)."),
 
     works(Auth, "auth-token", Text, "simple", "Specify a v3 authentication token type and its options ('simple' or 'jwt')."),

@@ -31,7 +31,7 @@ pub enum Kind {
     Timeout,
     /// Comma-separated URLs, sorted and deduplicated. An empty string selects the default.
     Urls,
-    /// Like [`Kind::Urls`]. `*` or an empty string allows all origins.
+    /// Like [`Kind::Urls`]. `*` allows all origins.
     Origins,
     /// Comma-separated words.
     List,
@@ -60,7 +60,7 @@ pub enum Value {
     Uint(u64),
     /// [`Kind::Duration`], in nanoseconds.
     Duration(i64),
-    /// [`Kind::Urls`] and [`Kind::Origins`]. None: empty text or `*` was given.
+    /// [`Kind::Urls`] and [`Kind::Origins`]. None: empty text was given. Empty: `*` was.
     Urls(Option<Vec<Url>>),
     /// [`Kind::List`].
     List(Vec<String>),
@@ -104,7 +104,8 @@ impl Kind {
             }),
             Kind::Arguments => Ok(Value::List(arguments::split(text.split(',').map(str::trim)))),
             Kind::Urls if text.is_empty() => Ok(Value::Urls(None)),
-            Kind::Origins if matches!(text, "" | "*") => Ok(Value::Urls(None)),
+            Kind::Origins if text.is_empty() => Ok(Value::Urls(None)),
+            Kind::Origins if text == "*" => Ok(Value::Urls(Some(Vec::new()))),
             Kind::Urls | Kind::Origins => Ok(Value::Urls(Some(parse_list(text)?))),
             Kind::List if text.is_empty() => Ok(Value::List(Vec::new())),
             Kind::List => Ok(Value::List(text.split(',').map(|word| word.trim().to_owned()).collect())),

@@ -507,7 +507,14 @@ fn companions(flag: &Flag) -> &'static [&'static str] {
 
 #[test]
 fn each_flag_means_the_same_on_the_command_line_in_the_environment_and_in_the_file() {
-    let base = [("name", "m1"), ("data-dir", "d"), ("advertise-client-urls", "http://localhost:2379")];
+    let base = [
+        ("name", "m1"),
+        ("data-dir", "d"),
+        ("advertise-client-urls", "http://localhost:2379"),
+        // A port without TLS would be refused beside the flags for certificates.
+        ("listen-client-urls", "unix://client:1"),
+        ("listen-peer-urls", "unix://peer:1"),
+    ];
     let run = |arguments: &[String], variables: &[(String, String)], text: &str| match parse_with(
         arguments,
         variables,

@@ -3,18 +3,20 @@
 //! etcd ignores misplaced and misspelt settings, and all flags beside a configuration file. Most of those only cause a
 //! warning here.
 
+use crate::flags::file::Read;
 use crate::flags::ignored::{Ignored, intended};
 use crate::flags::table::{FLAGS, variable_of};
 use crate::flags::{Value, Values};
 use crate::settings::{Config, Side};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use syntax::Url;
 
 /// The guards that unknown variables probably mean.
 pub(super) fn misspelt(environment: &[(String, String)]) -> Vec<Ignored> {
     let unknown = environment.iter().filter(|(name, _)| !FLAGS.iter().any(|flag| flag.has_variable(name)));
     let guard = |(name, value): &(String, String)| {
-        let flag = *intended(name.strip_prefix("ETCD_")?).first()?;
+        let flag = *intended(name.strip_prefix("ETCD_CFG_").or(name.strip_prefix("ETCD_"))?).first()?;
         Ignored::new(flag, value, format!("rename {name} to {}", variable_of(flag.name)))
     };
     unknown.filter_map(guard).collect()
@@ -37,55 +39,102 @@ pub(super) fn beside_file(given: &BTreeMap<&'static str, Value>, environment: &[
 /// Adds the first ignored guard to the error of an invalid configuration, because it may be the cause.
 pub(super) fn explain(error: String, ignored: &[Ignored]) -> String {
     match ignored.first() {
-        Some(Ignored { flag, remedy }) => format!("{error}. Also, {} is ignored: {remedy}", flag.name),
+        Some(Ignored { flag, remedy, .. }) => format!("{error}. Also, {} is ignored: {remedy}", flag.name),
         None => error,
     }
 }
 
-/// Fails if one of the `ignored` settings would refuse someone whom `config` serves.
-pub(super) fn check(config: &Config, values: &Values, ignored: &[Ignored]) -> Result<(), String> {
+/// Fails if a setting that is `ignored`, or has no effect, would refuse someone whom `config` serves.
+pub(super) fn check(config: &Config, values: &Values, ignored: &[Ignored], read: Read<'_>) -> Result<(), String> {
     let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
     let has_client_tls = clients.into_iter().flatten().any(Url::is_secure);
     let has_plain_clients = clients[..2].iter().copied().flatten().any(|url| !url.is_secure());
     let has_peer_tls = config.listen_peer_urls.iter().any(Url::is_secure);
     let security = &config.security;
 
-    let matters = |name: &str| match name {
+    // A key outside its section may be meant for either side.
+    let differs = |it: &Ignored| [&security.clients, &security.peers].iter().all(|side| !has_value(side, it, read));
+    let matters = |it: &&Ignored| match it.flag.name {
         "initial-auth" | "initial-root-password-file" => {
             !values.boolean("initial-auth") && config.auth.initial_root_password.is_none()
         }
-        "cors" => config.cors.is_empty(),
+        "cors" => config.cors == ["*"],
         "host-whitelist" => has_plain_clients && config.host_whitelist.is_empty(),
-        _ if name.starts_with("peer-") => has_peer_tls && lacks(&security.peers, name),
-        _ => has_client_tls && lacks(&security.clients, name),
+        "archive-recipient" => config.archive_location.is_some() && !config.archives_with_recipients(),
+        name if name.starts_with("peer-") => has_peer_tls && (lacks(&security.peers, name) || differs(it)),
+        name => has_client_tls && (lacks(&security.clients, name) || differs(it)),
     };
-    if let Some(Ignored { flag, remedy }) = ignored.iter().find(|it| matters(it.flag.name)) {
+    if let Some(Ignored { flag, remedy, .. }) = ignored.iter().find(matters) {
         return Err(format!("{} would restrict access, but is ignored: {remedy}", flag.name));
     }
 
-    for (side, has_tls) in [(&security.clients, has_client_tls), (&security.peers, has_peer_tls)] {
-        let has_names = !side.allowed_names.is_empty() || !side.allowed_hosts.is_empty();
-        if has_tls && has_names && !side.needs_certificate && side.authorities.is_none() {
-            return Err(format!(
-                "the allowed names of certificates have no effect, because none is requested: also set {}trusted-ca-file",
-                side.prefix
-            ));
-        }
-    }
-    Ok(())
+    check_side(&security.clients, has_client_tls, &config.listen_client_urls, "listen-client-urls")?;
+    check_side(&security.peers, has_peer_tls, &config.listen_peer_urls, "listen-peer-urls")
 }
 
-/// Whether the flag would make a port with TLS stricter.
+/// Fails if the settings of one side ask for certificates, and its ports would not.
+fn check_side(side: &Side, has_tls: bool, urls: &[Url], urls_flag: &str) -> Result<(), String> {
+    let prefix = side.prefix;
+    let has_lists = !side.allowed_names.is_empty() || !side.allowed_hosts.is_empty() || side.revoked.is_some();
+    let is_requested = side.needs_certificate || side.authorities.is_some();
+    // A member without TLS needs the peers' authority to call those that have it.
+    let is_meant = side.needs_certificate
+        || !side.allowed_names.is_empty()
+        || !side.allowed_hosts.is_empty()
+        || (prefix.is_empty() && is_requested);
+
+    if has_tls && side.generates() && (is_requested || has_lists) {
+        Err(format!(
+            "--{prefix}auto-tls turns off all checks of certificates, so anyone could connect: give --{prefix}cert-file and \
+             --{prefix}key-file, or remove the settings of those checks"
+        ))
+    } else if has_tls && has_lists && !is_requested {
+        Err(format!(
+            "the allowed names or the revocation list have no effect, because no certificate is requested: also set \
+             {prefix}trusted-ca-file"
+        ))
+    } else if !has_tls && is_meant && urls.iter().any(|url| !url.is_unix()) {
+        Err(format!(
+            "certificates are to be checked, but --{urls_flag} has no TLS, so anyone could connect: write https:// there, \
+             or remove --{prefix}client-cert-auth, --{prefix}trusted-ca-file and any allowed names"
+        ))
+    } else {
+        Ok(())
+    }
+}
+
+/// What a guard of a port with TLS sets, whichever its side.
+fn kind(name: &str) -> &str {
+    name.rsplit_once("cert-").map_or(name, |(_, end)| end)
+}
+
+/// Whether a port with TLS has no setting of this kind.
 fn lacks(side: &Side, name: &str) -> bool {
-    let is_lacking = match name.rsplit_once("cert-").map_or(name, |(_, end)| end) {
+    match kind(name) {
         "auth" => !side.requires_certificates(),
         "allowed-cn" => side.allowed_names.is_empty(),
         "allowed-hostname" => side.allowed_hosts.is_empty(),
         "client-crl-file" | "peer-crl-file" => side.revoked.is_none(),
         _ => side.authorities.is_none(),
+    }
+}
+
+/// Whether its setting is at least as strict as the ignored one.
+fn has_value(side: &Side, Ignored { flag, value, .. }: &Ignored, read: Read<'_>) -> bool {
+    let is_within =
+        |names: &[String]| !names.is_empty() && names.iter().all(|it| value.split(',').any(|own| own == it));
+    let is_same = |file: &Option<PathBuf>| {
+        let path = file.as_ref().map(|path| path.to_string_lossy()).unwrap_or_default();
+        path == *value || read(&path).is_ok_and(|content| read(value).is_ok_and(|other| other == content))
     };
-    // As in etcd, a generated certificate turns all checks off.
-    is_lacking && !side.generates()
+
+    match kind(flag.name) {
+        "auth" => side.requires_certificates(),
+        "allowed-cn" => is_within(&side.allowed_names),
+        "allowed-hostname" => is_within(&side.allowed_hosts),
+        "client-crl-file" | "peer-crl-file" => is_same(&side.revoked),
+        _ => is_same(&side.authorities),
+    }
 }
 
 #[cfg(test)]
@@ -98,13 +147,20 @@ mod tests {
         "listen-peer-urls: https://127.0.0.1:2\npeer-transport-security:\n  cert-file: c\n  key-file: k\n";
     const AUTHORITY: &str = "  trusted-ca-file: ca\n";
 
-    /// The refusal of a start with these flags and variables, and with `file` as the content of every file.
+    /// The refusal of a start with these flags and variables, and with this content of the file `f`. Another file has its own
+    /// name as its content.
     fn refusal(words: &str, file: &str) -> Option<String> {
         let (flags, variables): (Vec<&str>, _) = words.split_whitespace().partition(|word| word.starts_with('-'));
         let flags: Vec<String> = flags.into_iter().map(str::to_owned).collect();
         let pairs = variables.iter().filter_map(|word| word.split_once('='));
         let variables: Vec<_> = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        parse_with(&flags, &variables, &|_| Ok(file.into())).err().map(|exit| exit.message)
+        parse_with(
+            &flags,
+            &variables,
+            &|path| Ok(if path == "f" { file } else { path.trim_start_matches("./") }.into()),
+        )
+        .err()
+        .map(|exit| exit.message)
     }
 
     #[test]
@@ -125,6 +181,10 @@ mod tests {
             (format!("{CLIENT}  ca-file: ca"), "trusted-ca-file"),
             (format!("{CLIENT}{AUTHORITY}  trusted-ca-file:"), "trusted-ca-file"),
             (format!("{CLIENT}  clients:\n    tls:\n      client-cert-auth: true"), "client-cert-auth"),
+            (format!("{CLIENT}---\nname: m1\n---\nclient-transport-security:\n{AUTHORITY}"), "trusted-ca-file"),
+            (format!("{CLIENT}  trusted-ca-file: other\n{AUTHORITY}"), "trusted-ca-file"),
+            (format!("{CLIENT}{AUTHORITY}  allowed-cn: [a]\n  allowed-cn: [a, b]"), "client-cert-allowed-cn"),
+            ("archive-location: /b\narchive-recipent: age1".to_owned(), "archive-recipient"),
             ("inital-auth: true".to_owned(), "initial-auth"),
         ] {
             let refusal = refusal("--config-file=f", &file).unwrap_or_default();
@@ -139,6 +199,8 @@ mod tests {
             format!("{CLIENT}client-cert-auth: false\ntrusted-ca-file: ''"),
             format!("{CLIENT}{AUTHORITY}client-cert-auth: true\ntrusted-ca-file: ca\nclient-cert-file: c"),
             format!("{CLIENT}{AUTHORITY}{AUTHORITY}host_whitelist: [a]"),
+            format!("{CLIENT}{AUTHORITY}{PEER}  trusted-ca-file: peers\ntrusted-ca-file: ./ca"),
+            "peer-transport-security:\n  trusted-ca-file: ca\ncors_: https://a:1".to_owned(),
         ] {
             assert_eq!(refusal("--config-file=f", &file), None, "{file}");
         }
@@ -155,6 +217,15 @@ mod tests {
             (format!("{tls} --initial-auth ETCD_CLIENT_CERTAUTH=true"), "Also, client-cert-auth is ignored"),
             (format!("{tls} ETCD_TRUSTED_CAFILE=ca"), "rename ETCD_TRUSTED_CAFILE to ETCD_TRUSTED_CA_FILE"),
             (format!("{tls} --client-cert-allowed-cn=app"), "also set trusted-ca-file"),
+            (format!("{tls} --client-crl-file=list"), "also set trusted-ca-file"),
+            (format!("{tls} ETCD_CFG_TRUSTED_CA_FILE=ca"), "rename ETCD_CFG_TRUSTED_CA_FILE to ETCD_TRUSTED_CA_FILE"),
+            (
+                "--listen-peer-urls=https://127.0.0.1:2 --peer-auto-tls --peer-client-cert-auth".to_owned(),
+                "auto-tls turns off",
+            ),
+            ("--cert-file=c --key-file=k --trusted-ca-file=ca".to_owned(), "--listen-client-urls has no TLS"),
+            ("--peer-cert-allowed-cn=member".to_owned(), "--listen-peer-urls has no TLS"),
+            ("--peer-client-cert-auth --peer-trusted-ca-file=ca".to_owned(), "--listen-peer-urls has no TLS"),
         ] {
             let refusal = refusal(&words, CLIENT).unwrap_or_default();
             assert!(refusal.contains(text), "{words}: {refusal}");

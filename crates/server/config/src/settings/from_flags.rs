@@ -30,6 +30,11 @@ impl Config {
         self.archive_args.iter().any(|it| matches!(&**it, "--cloud-credentials" | "--cloud-credentials=true"))
     }
 
+    /// Whether the settings of its archiver name a key.
+    pub fn archives_with_recipients(&self) -> bool {
+        self.archive_args.iter().any(|it| it.starts_with("--recipient"))
+    }
+
     /// Reads and validates the values. Key files are read with `read`. Warnings are added to `records`.
     pub fn new(values: &Values, read: Read<'_>, records: &mut Vec<Record>) -> Result<Config, String> {
         let (log, targets) = log::settings(values)?;
@@ -110,7 +115,8 @@ impl Config {
             initial_auth: values.boolean("initial-auth") || !values.text("initial-root-password-file").is_empty(),
             audit_log: security::path(values, "audit-log"),
             audit_read_prefixes: security::list(values, "audit-read-prefixes"),
-            cors: url::to_strings(&values.urls("cors")),
+            cors: cors(values),
+            ignored_data_dir: None,
             host_whitelist: host_whitelist(values),
             enable_grpc_gateway: values.boolean("enable-grpc-gateway"),
             enable_console: values.boolean("enable-console"),
@@ -324,6 +330,14 @@ fn keepalive(values: &Values) -> (Duration, Duration) {
     match (time("grpc-keepalive-interval"), time("grpc-keepalive-timeout")) {
         (Some(interval), Some(timeout)) => (interval.max(KEEPALIVE_INTERVAL_MIN), timeout),
         _ => KEEPALIVE_DEFAULT,
+    }
+}
+
+/// Only a `*` that is given lets every site use the API.
+fn cors(values: &Values) -> Vec<String> {
+    match values.get("cors") {
+        Value::Urls(Some(urls)) if urls.is_empty() && values.is_given("cors") => vec!["*".to_owned()],
+        _ => url::to_strings(&values.urls("cors")),
     }
 }
 

@@ -67,19 +67,6 @@ pub(super) fn warnings(config: &Config, values: &Values) -> Vec<Record> {
     if values.text("log-outputs").split(',').any(is_file) {
         warn("log-outputs", "any value except stderr, stdout, default and systemd/journal is the name of a file");
     }
-    for (side, names, hosts) in [
-        (&config.security.clients, "client-cert-allowed-cn", "client-cert-allowed-hostname"),
-        (&config.security.peers, "peer-cert-allowed-cn", "peer-cert-allowed-hostname"),
-    ] {
-        let prefix = side.prefix;
-        let lists = [(names, &side.allowed_names), (hosts, &side.allowed_hosts)];
-        if let Some((flag, _)) = lists.iter().find(|(_, allowed)| !allowed.is_empty())
-            && !side.needs_certificate
-            && side.authorities.is_none()
-        {
-            warn(flag, &format!("no certificate is requested, so everyone can connect; add --{prefix}trusted-ca-file"));
-        }
-    }
     records
 }
 

@@ -269,7 +269,6 @@ fn values_that_are_probably_misread_cause_a_warning() {
         "--name=$HOSTNAME",
         "--name=--force-new-cluster",
         "--log-outputs=journal",
-        "--peer-cert-allowed-cn=member",
     ] {
         assert_eq!(flagged(line), [line[2..].split('=').next().unwrap()], "{line}");
     }

@@ -68,6 +68,8 @@ pub(crate) struct Document {
     pub root: Option<Rc<Node>>,
     /// The line on which a second document begins. That document is not read.
     pub next: Option<usize>,
+    /// The later documents, up to the first error.
+    pub later: Vec<Rc<Node>>,
 }
 
 /// A line number and an error message.
@@ -84,12 +86,13 @@ pub(crate) enum Error {
 /// Reads the first document of a text.
 pub(crate) fn parse(text: &str) -> Result<Document, Error> {
     let mut events = Events { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), repeated_bytes: 0 };
-    let mut document = Document { root: None, next: None };
+    let mut document = Document { root: None, next: None, later: Vec::new() };
     loop {
         match events.next()? {
             (Event::StreamEnd, _) => return Ok(document),
             (Event::DocumentStart(_), span) if document.root.is_some() => {
                 document.next = Some(span.start.line());
+                document.later = std::iter::from_fn(|| events.root().ok()?).collect();
                 return Ok(document);
             }
             (Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd | Event::Nothing, _) => {}
@@ -107,6 +110,17 @@ struct Events<'a> {
 }
 
 impl<'a> Events<'a> {
+    /// The content of the next document.
+    fn root(&mut self) -> Result<Option<Rc<Node>>, Error> {
+        loop {
+            match self.next()? {
+                (Event::StreamEnd, _) => return Ok(None),
+                (Event::DocumentStart(_) | Event::DocumentEnd | Event::Nothing, _) => {}
+                (event, span) => return self.node(event, span, 0).map(Some),
+            }
+        }
+    }
+
     fn next(&mut self) -> Result<(Event<'a>, Span), Error> {
         match self.parser.next_event() {
             Some(Ok(event)) => Ok(event),
