@@ -63,7 +63,10 @@ pub(super) fn owns(path: &str) -> bool {
 
 /// Whether the certificate with this name identifies its user to the console.
 pub(super) fn accepts_certificate(handle: &Handle, common_name: &str) -> bool {
-    handle.view().auth().user(common_name).is_some_and(|user| user.roles.iter().any(|role| role == ROLE))
+    // Without authentication, the name only appears in the audit log.
+    let view = handle.view();
+    !view.auth().is_enabled()
+        || view.auth().user(common_name).is_some_and(|user| user.roles.iter().any(|role| role == ROLE))
 }
 
 /// Answers a request for such a path. A request of another site is passed to `refuse`.

@@ -7,7 +7,7 @@ use http::header::{
 
 /// The `Access-Control-Allow-Origin` value, if the request's origin is allowed. An empty list allows all.
 pub(super) fn allowed(origins: &[String], request: &HeaderMap) -> Option<HeaderValue> {
-    if origins.is_empty() {
+    if origins.is_empty() || origins == ["*"] {
         return Some(HeaderValue::from_static("*"));
     }
     let origin = request.get(ORIGIN)?;

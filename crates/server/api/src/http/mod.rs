@@ -41,7 +41,7 @@ const OPENAPI: &str = "/openapi.json";
 const COMMON_NAME_IGNORED: &str =
     "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
-const OTHER_SITE: &str = "another website may use a client certificate only if --cors lists that site";
+const OTHER_SITE: &str = "another website may use the API or a client certificate only if --cors lists that site";
 
 /// Which paths a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,9 +89,11 @@ impl Site {
         let settings = self.handle.settings();
         let console = self.console.as_ref().filter(|_| console::owns(head.uri.path()));
 
-        // A browser sends its certificate even if another site causes the request. The console has its own check.
+        // Any website can make a browser send a request, with its certificate. The console has its own check.
+        let is_api = ["/v2/", "/v3"].iter().any(|prefix| head.uri.path().starts_with(prefix));
+        let is_guarded = self.client.has_certificate || (is_api && settings.cors != ["*"]);
         let is_listed = cors::is_listed(&settings.cors, &head.headers);
-        if self.client.has_certificate && console.is_none() && !is_listed && console::is_from_another_site(&head) {
+        if is_guarded && console.is_none() && !is_listed && console::is_from_another_site(&head) {
             return self.refuse(error(StatusCode::FORBIDDEN, OTHER_SITE));
         }
 

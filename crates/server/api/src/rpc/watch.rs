@@ -90,10 +90,10 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
                 }
             }
             Step::SentAway(status) => {
-                // A client logs in again to resume. That fails with an old password, and waits if the majority is lost.
-                // A compaction could then pass the closed watch. One that requires a leader ends with etcd too.
+                // A client logs in again to resume. That waits if the majority is lost, and a compaction could then pass
+                // the closed watch. One that requires a leader ends with etcd too.
                 let may_wait = handle.outage().is_none() && !inbound.requires_leader();
-                let can_log_in = login.as_ref().is_none_or(|login| !may_wait && login.is_current(&handle.view()));
+                let can_log_in = login.is_none() || !may_wait;
                 let is_resumable = watching.is_resumable(inbound.agent() != Agent::Quorate);
                 // Without an answer, Hub waits for the disk, and the stream gets nothing more here.
                 if can_log_in && timeout(handle.settings().election_timeout, is_resumable).await != Ok(false) {
@@ -109,7 +109,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
             Step::Writable => is_writable = true,
             Step::Response(Some(first)) => {
                 is_writable = false;
-                send_batch(access, unconfirmed, &mut watching, &outbound, first).await?;
+                send_batch(access, login.as_ref(), &mut watching, &outbound, first).await?;
             }
             Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }
@@ -119,15 +119,17 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
 /// Sends `first`, and the responses that have arrived with it while flow control allows.
 async fn send_batch(
     Access { handle, flow, .. }: Access<'_>,
-    unconfirmed: Option<&Login>,
+    login: Option<&Login>,
     watching: &mut WatchStream,
     outbound: &Responses<'_>,
     first: Response,
 ) -> Result<(), Status> {
     let (mut started, mut next) = (Instant::now(), Some(first));
     while let Some(mut response) = next {
-        if unconfirmed.is_some_and(|login| !login.is_current(&handle.view_of_event(response.revision))) {
-            return Err(refused(Refusal::InvalidAuthToken));
+        if let Some(login) = login.filter(|login| !login.is_confirmed || !response.canceled)
+            && !login.is_current(&handle.view_of_event(response.revision))
+        {
+            return Err(login.ending());
         }
         if let Some(events) = response.long.take() {
             return Box::pin(watch_long::send(handle, flow, &watching.views, outbound, response, *events)).await;

@@ -1,12 +1,15 @@
-//! The login of a watch stream, which outlasts its token.
+//! The login of a watch stream, which outlasts its token, but not its password.
 //!
 //! A member that cannot serve checks a password against users that may be old, and issues a local token. The cluster may
 //! have changed that password already, so the stream must show nothing that followed the change. Once the member has
 //! caught up and still knows the same password, the login is as good as any other.
 
+use super::answer::refused;
 use bytes::Bytes;
+use grpc::{Code, Status};
 use node::access::{Access, Credentials, Freshness};
 use node::{Error, Handle, View};
+use store::Refusal;
 use store::auth::Operation;
 use tokio::time::sleep;
 
@@ -32,6 +35,14 @@ impl Login {
     /// Whether the user has the same password in `view`.
     pub fn is_current(&self, view: &View) -> bool {
         hash_in(view, &self.user) == self.password_hash
+    }
+
+    /// Ends a stream whose password has changed. The same one may have been set again, so its client should resume.
+    pub fn ending(&self) -> Status {
+        match self.is_confirmed {
+            true => Status::new(Code::Unavailable, "etcdserver: the password has changed; log in again"),
+            false => refused(Refusal::InvalidAuthToken),
+        }
     }
 
     /// What stands for a local token in later requests. That token expires early, and a stream cannot get another.

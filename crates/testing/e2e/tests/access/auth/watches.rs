@@ -59,7 +59,7 @@ async fn a_watch_gets_no_event_after_losing_its_permission() {
 }
 
 #[tokio::test]
-async fn other_watches_of_the_stream_continue() {
+async fn other_watches_of_the_stream_continue_until_the_password_changes() {
     let fixture = Fixture::start("watch-kept", ours(1), &[]).await;
     let root = fixture.log_in(0, "root").await;
     root.grant("alice", "shared/").await;
@@ -75,13 +75,16 @@ async fn other_watches_of_the_stream_continue() {
 
     root.revoke("alice", "shared/").await;
     assert_eq!(cancellation(&fixture, &mut stream).await, DENIED);
-    // An open watch depends on the permission, not on the token.
-    root.set_password("alice", &password("new")).await;
     for name in ["shared/key", "other/key", "alice/key"] {
         root.put(name).await.expect("a put");
     }
     let response = next(&mut stream).await;
     assert!(response.watch_id == 2 && !response.events.is_empty(), "{response:?}");
+
+    root.set_password("alice", &password("new")).await;
+    root.put("alice/key").await.expect("a put");
+    let error = in_time("the end", stream.recv()).await.expect_err("no event");
+    assert!(error.to_string().contains("the password has changed"), "{error}");
     fixture.finish().await;
 }
 

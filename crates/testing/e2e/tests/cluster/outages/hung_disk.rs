@@ -106,18 +106,22 @@ async fn a_short_stall_fails_no_call_and_ends_no_watch_of_other_clients() {
 }
 
 #[tokio::test]
-async fn a_watch_stays_if_its_password_has_changed() {
-    let (cluster, disk) = start().await;
+async fn a_watch_outlasts_a_change_of_its_password_only_if_that_is_the_same() {
+    let (cluster, _disk) = start().await;
     enable_auth(&cluster.members);
-    let member = &cluster.members[0];
+    let (member, etcdctl) = (&cluster.members[0], Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]));
+    let resumed = etcdctl.spawn(&format!("{ROOT} watch k --rev=1"));
+    etcdctl.succeed(&format!("{ROOT} put k first"));
+    resumed.await_line("first");
+
+    command::succeed(&mut etcdctl.command(&format!("{ROOT} user passwd root --interactive=false")), b"r\n");
+    etcdctl.succeed(&format!("{ROOT} put k second"));
+    resumed.await_line("second");
+
     let mut old = open_watch(&logged_in(member, "r")).await;
-    Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).change_password("root");
-    let mut new = open_watch(&logged_in(member, "new")).await;
-    disk.hang(&member.data);
-    logged_in(&cluster.members[1], "new").put(put("k")).await.unwrap();
-    in_time("the end", new.recv()).await.unwrap_err();
-    disk.release();
-    assert_eq!(in_time("the event", old.recv()).await.unwrap().unwrap().events.len(), 1);
+    etcdctl.change_password("root");
+    etcdctl.succeed("--user=root:new put k secret");
+    assert!(in_time("the end", old.recv()).await.unwrap_err().to_string().contains("the password has changed"));
 }
 
 /// Stalls the first member before `last` is called with the others. Returns a watch with a local token of that member.

@@ -56,6 +56,18 @@ async fn answers_name_the_origin(program: PathBuf) {
 }
 
 #[tokio::test]
+async fn another_site_uses_the_api_only_if_that_is_allowed() {
+    for (cors, status) in [("--enable-v2", 403), ("--cors=", 403), ("--cors=http://b:80", 403), ("--cors=*", 200)] {
+        let member = Single::start_as(testkit::our_program(), &[cors, "--enable-v2"]).await;
+        for (method, path) in [("POST", "/v3/kv/put"), ("POST", "/v3beta/kv/put"), ("GET", "/v2/keys/")] {
+            let foreign = request(method, path, &[("origin", "http://a")], r#"{"key":"YQ=="}"#);
+            assert_eq!(ask(member.client_port, foreign).await.status, status, "{cors} {path}");
+        }
+        assert_eq!(ask(member.client_port, request("GET", "/health", &[("origin", "http://a")], "")).await.status, 200);
+    }
+}
+
+#[tokio::test]
 async fn allowed_origins_are_returned() {
     answers_name_the_origin(testkit::our_program()).await;
 }
@@ -177,9 +189,8 @@ mod with_etcd {
 async fn ignored_parts_of_a_request_are_reported() {
     let member = Single::start().await;
     for _ in 0..2 {
-        let answer = member.post("/v3/lease/grant", "\u{feff}{\"ttl\":600}").await;
-        assert_eq!(answer.json()["TTL"], "2", "the result is etcd's");
-        let expected = "299 - \"the field ttl is ignored, because LeaseGrantRequest has no such field; write TTL\"";
+        let answer = member.post("/v3/kv/range", "\u{feff}{\"key\":\"YQ==\",\"Limit\":1}").await;
+        let expected = "299 - \"a field is ignored: RangeRequest has no field Limit; write limit\"";
         assert_eq!(answer.header("warning"), expected);
     }
     for (path, body, expected) in [
@@ -190,5 +201,5 @@ async fn ignored_parts_of_a_request_are_reported() {
     }
     assert_eq!(member.post("/v3/kv/put", "{\"key\":\"YQ==\"}\n").await.header("warning"), "");
     let log = member.log.through("the last warning", |line| line.contains("first JSON object")).await;
-    assert_eq!(log.matches("write TTL").count(), 1);
+    assert_eq!(log.matches("write limit").count(), 1);
 }
