@@ -21,6 +21,10 @@ const VALUES_MAX: usize = 100_000;
 /// The longest part of an unknown field's name that a warning shows.
 const NAME_CHARS_MAX: usize = 40;
 
+/// A part of these that is ignored, as etcd does, would change other keys or under other conditions than were meant.
+const CHANGES: [&str; 6] =
+    ["Compare", "DeleteRangeRequest", "LeaseGrantRequest", "PutRequest", "RequestOp", "TxnRequest"];
+
 /// The state of decoding one request.
 struct Context<'a> {
     /// The number of further values that the request may contain.
@@ -59,35 +63,41 @@ fn without_value(error: &serde_json::Error) -> String {
     }
 }
 
+/// The field that a name probably means. Any other name may be a field of a later etcd.
+fn misspelt(kind: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
+    let plain = |name: &str| name.chars().take(NAME_CHARS_MAX).filter(|it| !"_-".contains(*it)).collect::<String>();
+    let distance = |field: &FieldDescriptor| {
+        strsim::osa_distance(&plain(field.name()).to_ascii_lowercase(), &plain(name).to_ascii_lowercase())
+    };
+    kind.fields().filter(|field| distance(field) <= field.name().len().min(6) / 3).min_by_key(distance)
+}
+
 fn unknown_field(kind: &MessageDescriptor, name: &str) -> String {
-    let plain = |name: &str| name.replace(['_', '-'], "").to_ascii_lowercase();
-    let name: String = name.chars().take(NAME_CHARS_MAX).flat_map(char::escape_default).collect();
-    let advice = match kind.fields().find(|field| plain(field.name()) == plain(&name)) {
+    let advice = match misspelt(kind, name) {
         Some(field) => format!("write {}", field.name()),
         None => "/openapi.json lists its fields".to_owned(),
     };
-    format!("the field {name} is ignored, because {} has no such field; {advice}", kind.name())
+    let name: String = name.chars().take(NAME_CHARS_MAX).flat_map(char::escape_default).collect();
+    format!("{} has no field {name}; {advice}", kind.name())
 }
 
-/// A warning if the operand of a compare does not belong to its target. The target is then compared with its default.
+/// The problem, if the operand of a compare does not belong to its target. etcd then compares with the default.
 fn unused_operand(message: &DynamicMessage) -> Option<String> {
     /// The operands have the order of the targets.
     const FIRST_OPERAND: u32 = 4;
     let kind = message.descriptor();
     let operands = kind.oneofs().find(|oneof| oneof.full_name() == "etcdserverpb.Compare.target_union")?;
-    let operand = operands.fields().find(|field| message.has_field(field))?;
+    let operand = operands.fields().find(|field| !message.get_field(field).is_default_for_field(field))?;
     let target = message.get_field_by_name("target")?.as_enum_number()?;
     let wanted = (operand.number() - FIRST_OPERAND).cast_signed();
     let wanted = kind.get_field_by_name("target")?.kind().as_enum()?.get_value(wanted).filter(|_| wanted != target)?;
-    Some(format!("the field {} of a compare is ignored, because its target is not {}", operand.name(), wanted.name()))
+    Some(format!("the field {} of a compare needs the target {}", operand.name(), wanted.name()))
 }
 
 /// The value is not quoted, because it may be a secret.
 fn unknown_name(field: &FieldDescriptor, kind: &EnumDescriptor) -> String {
     let names: Vec<String> = kind.values().map(|value| value.name().to_owned()).collect();
-    let result =
-        if field.is_list() { "ignored".to_owned() } else { format!("read as {}", kind.default_value().name()) };
-    format!("an unknown value of the field {} is {result}; write one of {}", field.name(), names.join(", "))
+    format!("the field {} has an unknown value; write one of {}", field.name(), names.join(", "))
 }
 
 struct Message<'a>(&'a MessageDescriptor, &'a Context<'a>);
@@ -113,7 +123,10 @@ impl<'de> Visitor<'de> for Message<'_> {
         while let Some(name) = json.next_key::<String>()? {
             let field = self.0.get_field_by_json_name(&name).or_else(|| self.0.get_field_by_name(&name));
             let Some(field) = field else {
-                self.1.warn(|| unknown_field(self.0, &name));
+                if CHANGES.contains(&self.0.name()) && misspelt(self.0, &name).is_some() {
+                    return Err(A::Error::custom(unknown_field(self.0, &name)));
+                }
+                self.1.warn(|| format!("a field is ignored: {}", unknown_field(self.0, &name)));
                 json.next_value::<IgnoredAny>()?;
                 continue;
             };
@@ -131,10 +144,7 @@ impl<'de> Visitor<'de> for Message<'_> {
             }
             message.set_field(&field, value);
         }
-        if let Some(text) = unused_operand(&message) {
-            self.1.warn(|| text);
-        }
-        Ok(message)
+        unused_operand(&message).map_or(Ok(message), |text| Err(A::Error::custom(text)))
     }
 }
 
@@ -260,7 +270,11 @@ impl Visitor<'_> for Single<'_> {
             Kind::Enum(kind) => {
                 let value = kind.get_value_by_name(text);
                 if value.is_none() {
-                    self.1.warn(|| unknown_name(self.0, &kind));
+                    let is_default = text.eq_ignore_ascii_case(kind.default_value().name());
+                    if CHANGES.contains(&self.0.parent_message().name()) && !is_default {
+                        return Err(E::custom(unknown_name(self.0, &kind)));
+                    }
+                    self.1.warn(|| format!("a value is ignored: {}", unknown_name(self.0, &kind)));
                 }
                 return Ok(value.map(|value| Value::EnumNumber(value.number())));
             }

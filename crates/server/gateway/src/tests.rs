@@ -239,6 +239,10 @@ fn arbitrary(kind: &MessageDescriptor, rng: &mut Rng, depth: usize) -> DynamicMe
         // A later field of a `oneof` replaces an earlier one.
         message.set_field(&field, value);
     }
+
+    // The operands of a compare have the numbers 4 to 8, in the order of their targets.
+    let operand = (4..=8).find(|number| kind.name() == "Compare" && message.has_field_by_number(*number));
+    operand.into_iter().for_each(|it| message.set_field_by_name("target", Value::EnumNumber(it.cast_signed() - 4)));
     message
 }
 
@@ -260,6 +264,22 @@ fn value(kind: &Kind, rng: &mut Rng, depth: usize) -> Value {
 }
 
 #[test]
+fn a_change_is_refused_if_a_part_of_it_is_misspelt() {
+    for (name, json, expected) in [
+        ("TxnRequest", r#"{"compares":[]}"#, "has no field compares; write compare"),
+        ("TxnRequest", r#"{"success":[{"requestPut":{"key":"YQ==","Lease":1}}]}"#, "write lease"),
+        ("DeleteRangeRequest", r#"{"range-end":"YQ=="}"#, "write range_end"),
+        ("PutRequest", r#"{"vaule":"YQ=="}"#, "write value"),
+        ("LeaseGrantRequest", r#"{"ttl":600}"#, "write TTL"),
+        ("Compare", r#"{"result":"not_equal"}"#, "write one of EQUAL, GREATER, LESS, NOT_EQUAL"),
+        ("Compare", r#"{"value":"YQ=="}"#, "the field value of a compare needs the target VALUE"),
+    ] {
+        let failure = decode(&kind(name), json.as_bytes(), &drop).expect_err(json);
+        assert!(format!("{failure:?}").contains(expected), "{json}: {failure:?}");
+    }
+}
+
+#[test]
 fn ignored_fields_and_values_cause_warnings() {
     let warnings = |name: &str, json: &str| {
         let found = std::cell::RefCell::new(Vec::new());
@@ -267,12 +287,16 @@ fn ignored_fields_and_values_cause_warnings() {
         found.into_inner()
     };
     for (name, json, expected) in [
-        ("MemberAddRequest", r#"{"is_learner":true}"#, "no such field; write isLearner"),
-        ("RangeRequest", r#"{"pre\u001bfix":true}"#, r"the field pre\u{1b}fix is ignored"),
-        ("Compare", r#"{"result":"not_equal"}"#, "is read as EQUAL; write one of EQUAL, GREATER, LESS, NOT_EQUAL"),
+        ("MemberAddRequest", r#"{"is_learner":true}"#, "has no field is_learner; write isLearner"),
+        ("RangeRequest", r#"{"pre\u001bfix":true}"#, r"has no field pre\u{1b}fix"),
+        ("Compare", r#"{"result":"equal"}"#, "write one of EQUAL, GREATER, LESS, NOT_EQUAL"),
+        ("PutRequest", r#"{"timeout":1}"#, "has no field timeout"),
         ("Compare", r#"{"result":7}"#, "the number 7 has no meaning in the field result"),
-        ("Compare", r#"{"value":"YQ=="}"#, "value of a compare is ignored, because its target is not VALUE"),
-        ("WatchCreateRequest", r#"{"filters":["noput"]}"#, "the field filters is ignored; write one of NOPUT"),
+        (
+            "WatchCreateRequest",
+            r#"{"filters":["noput"]}"#,
+            "the field filters has an unknown value; write one of NOPUT",
+        ),
     ] {
         let found = warnings(name, json);
         assert!(matches!(&found[..], [text] if text.contains(expected)), "{json}: {found:?}");
