@@ -40,6 +40,9 @@ impl Address {
             (Some(scheme), _) if parts.is_tls().is_none() => return Err(bad(&format!("unknown scheme {scheme:?}"))),
             (_, "") => return Err(bad("it has no host")),
             _ if !parts.has_port() => return Err(bad("it has no port")),
+            (_, host) if host.rsplit(':').next().is_some_and(|port| port.parse::<u16>().is_err()) => {
+                return Err(bad("its port is not a number up to 65535"));
+            }
             // As in Go, a port alone is on this machine.
             (_, port) if port.starts_with(':') => Location::Tcp(format!("localhost{port}")),
             // In a URL, `%25` precedes the zone of an IPv6 address.
@@ -69,6 +72,14 @@ impl Address {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The HTTP library would connect to port 80.
+    #[test]
+    fn a_port_that_is_no_number_is_refused() {
+        for endpoint in ["host:99999", "http://host:2379x", "[::1]:", "host:-1"] {
+            assert!(Address::of(endpoint).unwrap_err().to_string().contains("its port is not a number"), "{endpoint}");
+        }
+    }
 
     /// The authorities are those that etcd's client sends (3.7.4).
     #[test]

@@ -54,16 +54,38 @@ impl Dialer {
     }
 }
 
+/// The library takes a port that it cannot parse for a missing one.
+pub(super) fn port(uri: &Uri) -> io::Result<u16> {
+    let address = uri.authority().and_then(|all| all.as_str().rsplit('@').next());
+    let after_host = address.zip(uri.host()).and_then(|(address, host)| address.strip_prefix(host));
+    match after_host.unwrap_or_default().strip_prefix(':') {
+        None | Some("") => Ok(if uri.scheme_str() == Some("https") { 443 } else { 80 }),
+        Some(port) => {
+            port.parse().map_err(|_| io::Error::other(format!("the port {port} is not a number up to 65535")))
+        }
+    }
+}
+
 async fn tunnel(proxy: &Intercept, target: &str) -> io::Result<TcpStream> {
     let (Some("http"), Some(host)) = (proxy.uri().scheme_str(), proxy.uri().host()) else {
         return Err(io::Error::other("its URL must begin with http://"));
     };
-    let mut stream = TcpStream::connect(format!("{host}:{}", proxy.uri().port_u16().unwrap_or(80))).await?;
+    let mut stream = TcpStream::connect(format!("{host}:{}", port(proxy.uri())?)).await?;
     stream.set_nodelay(true)?;
     let mut request = Request::connect(target).header(HOST, target).body(String::new()).map_err(io::Error::other)?;
     request.headers_mut().extend(proxy.basic_auth().map(|login| (PROXY_AUTHORIZATION, login.clone())));
     match http1::tunnel(&mut stream, request).await.map_err(io::Error::other)? {
         status if status.is_success() => Ok(stream),
         status => Err(io::Error::other(format!("it answers with {status}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_a_missing_port_has_a_default() {
+        let port = |url: &str| super::port(&url.parse().unwrap()).ok();
+        let urls = ["http://a", "https://[::1]", "http://a:1@a:9000/x", "http://9:9", "http://a:99999", "http://a:9x"];
+        assert_eq!(urls.map(port), [Some(80), Some(443), Some(9000), Some(9), None, None]);
     }
 }

@@ -102,7 +102,7 @@ impl Pool {
         else {
             return Err(invalid("the URL is incomplete"));
         };
-        let port = authority.port_u16().unwrap_or(if scheme == "https" { 443 } else { 80 });
+        let port = super::dial::port(&uri).map_err(|error| HttpError::new(HttpErrorKind::Decode, error))?;
         let mut connection = self.connection(format!("{scheme}://{}:{port}", authority.host())).await?;
         let host = HeaderValue::from_str(authority.as_str()).expect("an authority is a valid header");
         request.headers_mut().entry(HOST).or_insert(host);

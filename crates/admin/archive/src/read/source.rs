@@ -35,7 +35,10 @@ impl Source {
     pub fn open(text: &str, credentials: Credentials, options: Options) -> LocalBoxFuture<'_, Result<Source, Error>> {
         Box::pin(async move {
             let path = Path::new(text).to_owned();
-            if !path.is_file() {
+            if !text.contains(':') && path.try_exists().is_ok_and(|exists| !exists) {
+                crate::check_mounted(&path)?;
+                return Err(Error::Unavailable(format!("there is no file or directory {text}")));
+            } else if !path.is_file() {
                 return Ok(Source(Kind::Archive(
                     Archive::open(Location::open(text, credentials)?, options).await?.into(),
                 )));
