@@ -115,6 +115,9 @@ pub async fn add_client(
         return Err(Error::Argument(format!("there is no user {user}; `etcdctl user list` has the names")));
     }
     let keeps_roles = exists && *existing != Existing::Checked;
+    if let (Access::Read(prefix) | Access::ReadWrite(prefix), false) = (access, keeps_roles) {
+        check_limit(client, prefix).await?;
+    }
     let kept_roles = if keeps_roles { Some(roles_with(client, user, access).await?) } else { None };
 
     let password = uses_gateway.then(new_password);
@@ -138,18 +141,8 @@ pub async fn add_client(
     if exists && user != ROOT_USER && admin.may_have_issued(&holder)? {
         warn(Warning::EarlierCertificates(user.clone()));
     }
-    if !client.auth_status().await?.enabled {
-        warn(Warning::AuthDisabled);
-    }
     if keeps_roles && access.permission().is_some() {
         warn(Warning::PrefixOnlyChecked);
-    } else if let Access::Read(prefix) | Access::ReadWrite(prefix) = access {
-        if prefix.ends_with(char::is_alphanumeric) {
-            warn(Warning::OpenPrefix(prefix.clone()));
-        }
-        if prefix.contains('*') {
-            warn(Warning::Wildcard);
-        }
     }
     let endpoints = update::all_client_urls(members);
     let issued = files::create_folder(&folder, || {
@@ -161,6 +154,23 @@ pub async fn add_client(
     let ends_with_authority = issued.not_after >= admin.issuer("client")?.not_after();
     let kept_roles = kept_roles.map(|roles| roles.iter().map(describe_role).collect());
     Ok(AddedClient { folder, expiry: issued.not_after, ends_with_authority, kept_roles })
+}
+
+/// Fails unless a permission for this prefix would allow what it seems to.
+async fn check_limit(client: &Client, prefix: &str) -> Result<()> {
+    let otherwise = "To grant exactly that, create the user and its role with etcdctl, and give --keep-roles";
+    let problem = if prefix.ends_with(char::is_alphanumeric) {
+        let prefix = prefix.escape_debug();
+        format!("the prefix \"{prefix}\" also covers keys such as \"{prefix}2\": write \"{prefix}/\". {otherwise}")
+    } else if prefix.contains('*') {
+        format!("a prefix has no wildcards: omit the *. {otherwise}")
+    } else if !client.auth_status().await?.enabled {
+        "authentication is disabled, so every client may do everything: run `etcdctl auth enable`, or give --root"
+            .to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Error::Argument(problem))
 }
 
 /// The roles of a user with their permissions. They must cover `access`.

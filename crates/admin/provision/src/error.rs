@@ -274,12 +274,6 @@ pub enum Warning {
     PrefixOnlyChecked,
     /// The archive is to keep only this period, which is less than a day.
     ShortRetention(Duration),
-    /// The cluster does not enforce permissions.
-    AuthDisabled,
-    /// This prefix ends within a word.
-    OpenPrefix(String),
-    /// A prefix contains `*`.
-    Wildcard,
     /// This admin folder has not issued the keys of the member on this host.
     UnknownHost(PathBuf, String),
     /// A common setting has changed, and this folder has a value of its own for it.
@@ -397,11 +391,6 @@ impl fmt::Display for Warning {
             ),
             Warning::PrefixOnlyChecked => out.write_str("the user keeps its roles, so it is not limited to --prefix"),
             Warning::ShortRetention(period) => write!(out, "the archive keeps only {}", duration(period.as_secs_f64())),
-            Warning::AuthDisabled => out
-                .write_str("authentication is disabled, so every client may do everything; run `etcdctl auth enable`"),
-            Warning::OpenPrefix(prefix) => {
-                write!(out, "the prefix {prefix:?} also covers keys such as \"{}2\"", prefix.escape_debug())
-            }
             Warning::OwnValue(path, name) => write!(
                 out,
                 "{}/etcd.yaml keeps its own value of {name}. Change it there too, unless this member is meant to \
@@ -414,7 +403,6 @@ impl fmt::Display for Warning {
                  Use the current admin folder",
                 admin.display()
             ),
-            Warning::Wildcard => out.write_str("a prefix has no wildcards; the keys must contain the * itself"),
         }
     }
 }

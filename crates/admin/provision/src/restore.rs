@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use archive::read::Restored;
-use archive::{Credentials, Retain};
+use archive::{Credentials, Recipients, Retain};
 use tls::{HolderKind, Issuer, LEDGER_FILE, Ledger};
 
 use crate::admin::{
@@ -72,6 +72,8 @@ pub struct Layout<'a> {
     pub recovery: Option<Recovery>,
     /// The variables with which the members reach the archive, if they are not the old ones.
     pub variables: Option<String>,
+    /// From [`Layout::choose_encryption`].
+    recipients: Vec<String>,
     admin: Option<&'a Admin>,
     folders: Vec<Folder>,
     output: &'a Path,
@@ -100,7 +102,16 @@ impl<'a> Layout<'a> {
             }
             _ => Host::parse_all(hosts)?,
         };
-        let layout = Layout { hosts, is_rehearsal: false, recovery: None, variables: None, admin, folders, output };
+        let layout = Layout {
+            hosts,
+            is_rehearsal: false,
+            recovery: None,
+            variables: None,
+            recipients: Vec::new(),
+            admin,
+            folders,
+            output,
+        };
         for (path, text) in layout.hosts.iter().filter_map(|host| layout.former(host)) {
             if text.get("data-dir") != Some("data") || text.get("wal-dir").is_some() {
                 warn(Warning::DataMoved(path.to_owned()));
@@ -165,6 +176,30 @@ impl<'a> Layout<'a> {
         }
     }
 
+    /// An archive and the old folders pass their encryption on. If neither does, the operator must choose it.
+    pub fn choose_encryption(
+        &mut self,
+        source: &str,
+        is_archive_new: bool,
+        recipients: Vec<String>,
+        is_unencrypted: bool,
+    ) -> Result<()> {
+        let has_recipient = self.settings().is_some_and(|text| has_archive_arg(&text, "--recipient"));
+        let is_open = is_archive_new && Path::new(source).is_file() && !has_recipient;
+        Recipients::new(recipients.clone(), &[]).map_err(|error| Error::Argument(error.to_string()))?;
+
+        let choices = usize::from(!recipients.is_empty()) + usize::from(is_unencrypted);
+        if choices != usize::from(is_open) {
+            return Err(Error::Argument(String::from(if is_open {
+                "the new archive will have all keys and password hashes: give either --recipient or --unencrypted"
+            } else {
+                "the restored cluster keeps the encryption that it had: omit --recipient and --unencrypted"
+            })));
+        }
+        self.recipients = recipients;
+        Ok(())
+    }
+
     /// Passes the encryption and the retention of `source` on to the new cluster. `archive` is from [`Layout::new_archive`].
     pub fn backup<'b>(
         &self,
@@ -180,7 +215,8 @@ impl<'a> Layout<'a> {
 
         let retain = state.retain;
         let is_cloud = credentials == Credentials::Cloud && self.admin.is_none();
-        let mut archive_args: Vec<String> = state.recipients.iter().map(|key| format!("--recipient={key}")).collect();
+        let mut archive_args: Vec<String> =
+            state.recipients.iter().chain(&self.recipients).map(|key| format!("--recipient={key}")).collect();
         archive_args
             .extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then(|| format!("--retain={retain}")));
         archive_args.extend(is_cloud.then(|| "--cloud-credentials".to_owned()));

@@ -216,6 +216,8 @@ pub struct Checked {
     /// What it would warn of, each with the top-level key if that is, or contains, an unknown one.
     pub warnings: Vec<(String, Option<String>)>,
     pub archive_error: Option<String>,
+    /// Whether the settings have an archive, and say nothing about its encryption.
+    pub lacks_recipient: bool,
     /// Set if the archive is a directory on a disk of the host.
     pub local_archive: Option<LocalArchive>,
     /// Set if there is too little space.

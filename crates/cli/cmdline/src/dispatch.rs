@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::ArgMatches;
 
 use crate::cli::{self, Parsed, Program};
-use crate::fail::{Exit, Failure, Result};
+use crate::fail::{Exit, Failure, Result, are_unresolved};
 use crate::format::Format;
 use crate::spec::CommandSpec;
 use crate::{help, log, misread, out};
@@ -25,6 +25,9 @@ pub fn main(
     report(dispatch(program, |path, matches| run(path, matches).map_err(|text| Failure::new(Exit::Error, text))))
 }
 
+/// Follows etcd's words, which name only the deadline.
+const UNRESOLVED: &str = ": the host names of the endpoints cannot be looked up. Check --endpoints and DNS";
+
 /// Prints the error of a failed command, and returns the exit code.
 pub fn report(result: Result<()>) -> ExitCode {
     match result {
@@ -32,7 +35,8 @@ pub fn report(result: Result<()>) -> ExitCode {
         Err(failure) => {
             log::troubles(&failure.troubles);
             if let Some(text) = &failure.text {
-                out::error_line(format_args!("{}", out::fitted(&format!("Error: {text}"), std::io::stderr())));
+                let cause = if are_unresolved(&failure.troubles) { UNRESOLVED } else { "" };
+                out::error_line(format_args!("{}", out::fitted(&format!("Error: {text}{cause}"), std::io::stderr())));
             }
             ExitCode::from(failure.exit.code())
         }

@@ -112,6 +112,11 @@ pub fn troubles(error: &quorate_client::Error) -> &[Trouble] {
     }
 }
 
+/// Whether no endpoint has an address.
+pub fn are_unresolved(troubles: &[Trouble]) -> bool {
+    !troubles.is_empty() && troubles.iter().all(|it| !it.answered && it.reason.contains("failed to lookup address"))
+}
+
 impl From<quorate_client::Error> for Failure {
     fn from(error: quorate_client::Error) -> Self {
         Failure::new(Exit::Error, &error).caused_by(&error)

@@ -46,7 +46,9 @@ pub fn command(
 
     match path.last().and_then(|spec| spec.reads).filter(|(count, _)| given > *count) {
         None => {}
-        Some((0, advice)) => warnings.push(format!("`{name}` ignores all arguments. {advice}")),
+        // Each warning is about one argument that changes nothing. An empty one is an unset variable of a script.
+        Some((0, _)) if arguments(matches).iter().filter(|word| !word.is_empty()).count() == warnings.len() => {}
+        Some((0, advice)) => return Err(Failure::arguments(format!("`{name}` takes no arguments. {advice}"))),
         Some((count, advice)) => {
             return Err(Failure::arguments(format!(
                 "`{name}` has {given} arguments, but takes at most {count}. {advice}"

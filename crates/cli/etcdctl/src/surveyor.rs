@@ -145,6 +145,8 @@ impl Surveyor {
         let Some(first) = answers.first() else {
             let text = if is_waiting {
                 "no member serves at the endpoints yet. The warning says what a member waits for, and what to do"
+            } else if cmdline::fail::are_unresolved(&troubles) {
+                "no member was asked"
             } else if troubles.iter().any(|it| inspect::client_tls_advice(&it.reason).is_some()) {
                 "no member answers at the endpoints. A certificate is refused"
             } else {

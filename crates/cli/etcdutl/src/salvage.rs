@@ -16,7 +16,8 @@ use crate::args::{lock_timeout, paths, require, usage_error};
 use crate::show::format;
 
 const OUTPUT: Flag = Flag::text("output", "", "Required. The snapshot file to write. It must not exist.");
-const ALLOW_LOSS: Flag = Flag::switch("allow-loss", "Write the snapshot even if data is missing.");
+const ALLOW_LOSS: Flag =
+    Flag::switch("allow-loss", "Write the snapshot, and succeed, even if data is or may be missing.");
 
 /// The most losses of one kind that are printed as text.
 const LOSSES_MAX: usize = 20;
@@ -67,15 +68,14 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
              a write. `etcdutl dropped` prints them"
         ));
     }
-    if !salvaged.has_quorum {
-        out::warning(
-            "too few voters have an intact write-ahead log here to prove that no later write was acknowledged: add the \
-             directories of other members, if there are any",
-        );
-    }
     if !salvaged.is_written {
         let text = "data is missing, so no snapshot was written: add the directories of other members or older copies, \
                     or accept the loss with --allow-loss";
+        return Err(Failure::new(Exit::Error, text));
+    }
+    if !salvaged.has_quorum && !ALLOW_LOSS.is_on(matches) {
+        let text = "the snapshot is written, but too few voters have an intact write-ahead log here to prove that no later \
+                    write was acknowledged: add the directories of other members, or accept that with --allow-loss";
         return Err(Failure::new(Exit::Error, text));
     }
     Ok(())

@@ -682,7 +682,7 @@ pub struct Archiver {
     #[prost(message, optional, tag = "7")]
     pub reported_longer: ::core::option::Option<LongerRetention>,
     /// Identifies its location if that is a directory on a disk of its machine. Otherwise 0.
-    #[prost(fixed64, tag = "8")]
+    #[prost(uint64, tag = "8")]
     pub local_id: u64,
 }
 /// An earlier part of an archive that keeps more than its archiver is set to.

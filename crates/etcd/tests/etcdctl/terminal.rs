@@ -82,6 +82,7 @@ fn formats_for_programs_get_no_decoration() {
 
 #[test]
 fn formats_for_programs_hide_no_warning() {
-    let shown = on_terminal(r#""$0" member list extra -w json --endpoints "$1" --command-timeout 10ms"#, None);
+    let shown =
+        on_terminal(r#""$0" endpoint status --cluster true -w json --endpoints "$1" --command-timeout 10ms"#, None);
     assert!(shown.starts_with("Warning: "), "{shown}");
 }

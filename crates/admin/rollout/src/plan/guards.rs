@@ -6,7 +6,7 @@ use super::change::{Change, conflicts};
 use super::outcome::Plan;
 use crate::files::{self, PEER_AUTHORITIES, SETTINGS, VARIABLES};
 use crate::situation::{Found, Host, Presence, Situation, Wanted};
-use crate::wire::{Installed, LocalArchive, UnitState};
+use crate::wire::{Checked, Installed, LocalArchive, UnitState};
 
 /// Certificates tolerate an hour. The times in a backup and the expiry of tokens should be much closer.
 const CLOCK_OFFSET_SECONDS_MAX: f64 = 60.0;
@@ -156,23 +156,7 @@ fn preconditions(situation: &Situation, change: &Change, found: &Found, plan: &m
         add(true, &format!("cannot connect to the peer port {error}. Open that port between the hosts"));
     }
 
-    let is_archive_new =
-        change.effects.contains("archive-location") || change.files.iter().any(|name| name == VARIABLES);
-    checked.archive_error.iter().for_each(|error| add(change.is_fresh || is_archive_new, error));
-    if let Some(local) =
-        checked.local_archive.as_ref().filter(|it| checked.archive_error.is_none() && !is_shared(situation, it))
-    {
-        // A restore, a recovery or a new host takes its location from a cluster that has it already.
-        let is_restore = situation.members().any(|(.., wanted)| wanted.data_bytes.is_some());
-        let is_chosen =
-            if situation.is_first_start() { !is_restore } else { change.effects.contains("archive-location") };
-        let reason = format!(
-            "the archive {} is on this host's own disk, and would be lost with it. Mount a file system of another \
-             machine there on all hosts, or set archive-location in admin/common.yaml to a bucket",
-            local.location
-        );
-        add(is_chosen, &reason);
-    }
+    archive(situation, change, checked, &mut add);
 
     if found.clock_offset.abs() > CLOCK_OFFSET_SECONDS_MAX {
         let offset = duration(found.clock_offset.abs());
@@ -181,6 +165,33 @@ fn preconditions(situation: &Situation, change: &Change, found: &Found, plan: &m
             &format!(
                 "its clock differs from this machine's by {offset}. Run `timedatectl set-ntp true` where it is wrong"
             ),
+        );
+    }
+}
+
+/// A restore, a recovery or a new host takes its archive from a cluster that has it already, and is not held up.
+fn archive(situation: &Situation, change: &Change, checked: &Checked, add: &mut dyn FnMut(bool, &str)) {
+    let has_moved = change.effects.contains("archive-location");
+    if let Some(error) = &checked.archive_error {
+        return add(change.is_fresh || has_moved || change.files.iter().any(|name| name == VARIABLES), error);
+    }
+
+    let is_restore = situation.members().any(|(.., wanted)| wanted.data_bytes.is_some());
+    if let Some(local) = checked.local_archive.as_ref().filter(|local| !is_shared(situation, local)) {
+        let reason = format!(
+            "the archive {} is on this host's own disk, and would be lost with it. Mount a file system of another \
+             machine there on all hosts, or set archive-location in admin/common.yaml to a bucket",
+            local.location
+        );
+        add(if situation.is_first_start() { !is_restore } else { has_moved }, &reason);
+    }
+
+    // For a first start, `init` or `restore` has asked.
+    if checked.lacks_recipient && has_moved && !situation.is_first_start() {
+        add(
+            true,
+            "the new archive would have all keys and password hashes in plain text. Set archive-recipient to a public \
+             key from `age-keygen`, or add --unencrypted to archive-args",
         );
     }
 }

@@ -292,11 +292,21 @@ fn a_local_archive_is_refused_only_where_it_is_chosen() {
     for (ids, is_mounted) in [([1, 2, 3], false), ([1, 2, 3], true), ([1, 0, 0], true), ([1, 1, 1], false)] {
         with(unbegun(), ids, is_mounted).assert_refused("own disk");
         with(cluster(3).with("archive-location: /b"), ids, is_mounted).assert_refused("own disk");
-        for situation in [cluster(3).with("a: 1"), restored(&[1, 2, 3])] {
+        for situation in [cluster(3).with("a: 1"), restored(&[])] {
             assert!(with(situation, ids, is_mounted).plan().notes.iter().any(|note| note.contains("own disk")));
         }
     }
     assert_eq!(with(unbegun(), [1, 1, 1], true).plan().notes, [""; 0]);
+}
+
+#[test]
+fn a_new_archive_needs_a_decision_about_its_encryption() {
+    let plain = |mut situation: Situation| {
+        situation.found(1).checked.lacks_recipient = true;
+        situation
+    };
+    plain(cluster(3).with("archive-location: /b")).assert_refused("archive-recipient");
+    assert_eq!(plain(cluster(3).with("a: 1")).plan().in_turn.len(), 3);
 }
 
 #[test]

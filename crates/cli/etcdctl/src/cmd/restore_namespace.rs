@@ -121,9 +121,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         out::line(&preview::json(plan, &restore.point, applied).to_string())?;
     } else if applied > 0 && result.is_ok() {
         out::line(&format!("Restored {} to revision {revision}.", count(applied as u64, "object")))?;
-        if !plan.not_restored.is_empty() {
-            out::line(&format!("Not restored: {}, as listed above.", count(plan.not_restored.len() as u64, "object")))?;
-        }
     }
-    result
+
+    result?;
+    if is_dry || plan.not_restored.is_empty() {
+        return Ok(());
+    }
+    let missing = count(plan.not_restored.len() as u64, "object");
+    Err(Failure::new(Exit::Error, format!("not restored: {missing}, as listed above")))
 }

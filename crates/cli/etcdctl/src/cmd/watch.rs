@@ -55,7 +55,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     if INTERACTIVE.is_on(matches) {
         let has_flags = [PREFIX, REV, PREV_KV, PROGRESS_NOTIFY].iter().any(|flag| flag.is_given(matches));
         if has_flags || !arguments(matches).is_empty() || !program(matches).is_empty() {
-            out::warning("`watch --interactive` ignores its arguments and watch flags. Write them on each input line");
+            return Err(Failure::arguments(
+                "`watch --interactive` takes its arguments and watch flags on each input line",
+            ));
         }
         return interactive(&Session::open(matches).await?, &bounds).await;
     }

@@ -25,7 +25,7 @@ fn an_argument_that_would_be_dropped_from_a_request_is_refused() {
 }
 
 #[test]
-fn ignored_arguments_have_a_warning() {
+fn arguments_that_etcd_ignores_are_refused() {
     for line in [
         "member list",
         "lease list",
@@ -39,8 +39,8 @@ fn ignored_arguments_have_a_warning() {
         "version",
     ] {
         assert_eq!(check(line).unwrap(), "", "{line}");
-        let warning = check(&format!("{line} secret")).unwrap();
-        assert!(warning.contains(" ignores ") && !warning.contains("secret"), "{line}: {warning}");
+        let refusal = check(&format!("{line} secret")).unwrap_err();
+        assert!(refusal.contains("takes no arguments") && !refusal.contains("secret"), "{line}: {refusal}");
     }
 }
 

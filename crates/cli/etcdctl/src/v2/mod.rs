@@ -43,6 +43,11 @@ pub async fn run(parsed: Parsed) -> Result<()> {
 
 async fn command(line: &Line) -> Result<()> {
     let names: Vec<&str> = line.path.iter().map(|spec| spec.name()).collect();
+    let format = line.text(&commands::OUTPUT);
+    if !["simple", "extended", "json"].contains(&format.as_str()) {
+        return Err(refusal(format!("Unsupported output format: {format}")));
+    }
+
     match names.as_slice() {
         ["backup"] => Err(Failure::new(Exit::Error, etcdutl::NO_BACKUP)),
         ["cluster-health"] if line.is_on(&commands::FOREVER) => until_interrupted(health::run(line)).await,

@@ -27,10 +27,7 @@ pub fn reply(reply: &Reply, format: &str) -> Result<()> {
             let object = Object::new().raw("action", string(&reply.action)).raw("node", json(&reply.nodes));
             object.raw("prevNode", json(&reply.previous)).finish() + "\n"
         }
-        _ => {
-            out::error_line(format_args!("Unsupported output format: {format}"));
-            return Ok(());
-        }
+        _ => unreachable!("the format was checked"),
     };
     out::write(text.as_bytes())
 }

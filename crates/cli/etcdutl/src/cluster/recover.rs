@@ -92,15 +92,15 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
     drop(scratch);
 
     let archive = flags::non_empty(&BACKUP, matches)?.or_else(|| layout.archive());
-    block_on(async {
+    let doubt = block_on(async {
         let source = choose(&survivors, salvaged.as_ref(), archive, matches).await?;
         Restore { admin: Some(&admin), layout, output: &output, source, new_archive: None }.run(matches).await
     })?;
-    if DRY_RUN.is_on(matches) {
-        return Ok(());
+    if !DRY_RUN.is_on(matches) {
+        let restored = Admin::open(&output.join("admin")).map_err(failure)?;
+        rollout::record_destinations(&restored, &admin, &SSH.list(matches)).map_err(apply::failure)?;
     }
-    let restored = Admin::open(&output.join("admin")).map_err(failure)?;
-    rollout::record_destinations(&restored, &admin, &SSH.list(matches)).map_err(apply::failure)
+    doubt.map_or(Ok(()), Err)
 }
 
 fn examine(admin: &Admin, matches: &ArgMatches, scratch: &Path) -> Result<Survivors> {

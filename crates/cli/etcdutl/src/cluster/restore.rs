@@ -8,7 +8,7 @@ use std::sync::Arc;
 use archive::read::{Archive, Options, Point, Restored, Target};
 use archive::{Location, Parent, Time};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, RECIPIENT, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES, ask};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
@@ -18,7 +18,7 @@ use cmdline::spec::CommandSpec;
 use inspect::words::{count, duration, list};
 use provision::{Admin, Layout, Shared};
 
-use super::flags::{self, ADMIN, ARCHIVE, COPY_CREDENTIALS, OUTPUT, REHEARSAL};
+use super::flags::{self, ADMIN, ARCHIVE, COPY_CREDENTIALS, OUTPUT, REHEARSAL, UNENCRYPTED};
 use super::report::{self, failure, warn};
 use crate::archive::{FALLBACK_TTL, REV, TIME, fallback_ttl, restore_flags};
 
@@ -45,6 +45,8 @@ Examples:
         TIME,
         REV,
         Flag { help: "Back up the restored cluster to this location (default: as before)", ..ARCHIVE },
+        Flag { help: "Encrypt the new archive of a snapshot file for these public keys of age", ..RECIPIENT },
+        UNENCRYPTED,
         COPY_CREDENTIALS,
         REHEARSAL,
         DRY_RUN,
@@ -76,11 +78,16 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     layout.is_rehearsal = REHEARSAL.is_on(matches);
     layout.check_addresses(&[]).map_err(failure)?;
     let new_archive = layout.new_archive(source, flags::single(&ARCHIVE, matches)?.as_deref()).map_err(failure)?;
+    let (recipients, is_unencrypted) = (archive_flags::recipients(matches)?, UNENCRYPTED.is_on(matches));
+    layout.choose_encryption(source, new_archive.is_some(), recipients, is_unencrypted).map_err(failure)?;
     let written = new_archive.clone().or_else(|| layout.archive()).filter(|_| !layout.is_rehearsal);
     layout.variables = flags::variables(written.as_deref(), matches)?;
 
     let source = Source { location: source.clone(), target: restore_flags(matches)?.0, cluster_id: None };
-    Restore { admin: admin.as_ref(), layout, output: &output, source, new_archive }.run(matches).await
+    Restore { admin: admin.as_ref(), layout, output: &output, source, new_archive }
+        .run(matches)
+        .await?
+        .map_or(Ok(()), Err)
 }
 
 /// Lets this command read the archive with the members' variables, unless the operator has set others.
@@ -111,16 +118,24 @@ pub struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// Reads the backup, shows it, asks, and writes the folders.
-    pub async fn run(self, matches: &ArgMatches) -> Result<()> {
+    /// Reads the backup, shows it, asks, and writes the folders. Returns the failure with which the command must end if
+    /// they may lack a revocation.
+    pub async fn run(self, matches: &ArgMatches) -> Result<Option<Failure>> {
         let Restore { admin, layout, output, source, new_archive } = self;
         let location = &source.location;
 
         let progress = Progress::new("listing the archive");
         let options = archive_flags::options(matches, &progress)?;
         let (state, file) = read(&source, options.clone(), matches).await?;
-        let roles = if file.is_some() { later_roles(location, options, &state, matches).await? } else { Vec::new() };
+        let (roles, unread) =
+            if file.is_some() { later_roles(location, options, &state, matches).await? } else { Default::default() };
         drop(progress);
+        let doubt = unread.filter(|_| !layout.is_rehearsal).map(|error| {
+            Failure::new(
+                Exit::Error,
+                format!("the folders may lack recent removals of applications, so repeat those: {error}"),
+            )
+        });
 
         layout.check_addresses(&state.urls).map_err(failure)?;
         let target = new_archive.clone().or_else(|| layout.archive().filter(|_| !layout.is_rehearsal));
@@ -128,7 +143,7 @@ impl Restore<'_> {
         let mut backup = layout.backup(location, &state, new_archive, archive_flags::credentials(matches), &warn);
         backup.revoke(&roles);
         if DRY_RUN.is_on(matches) {
-            return Ok(());
+            return Ok(doubt);
         }
         ask(matches, Some(&format!("Write the folders to {}?", output.display())))?;
 
@@ -137,9 +152,9 @@ impl Restore<'_> {
         let (folders, revision) = layout.write(&backup, Path::new(&snapshot), &warn).map_err(failure)?;
         drop(progress);
         if layout.is_rehearsal {
-            return report::rehearsal(output, &layout.hosts, &folders);
+            return report::rehearsal(output, &layout.hosts, &folders).map(|()| doubt);
         }
-        report::restored(output, &layout, &folders, revision, target.as_deref(), admin)
+        report::restored(output, &layout, &folders, revision, target.as_deref(), admin).map(|()| doubt)
     }
 }
 
@@ -157,21 +172,24 @@ async fn read(source: &Source, mut options: Options, matches: &ArgMatches) -> Re
     Ok((state, file))
 }
 
-/// A removal can be in any history of the cluster, so `--timeline` does not apply.
-async fn later_roles(source: &str, options: Options, state: &Restored, matches: &ArgMatches) -> Result<Vec<Vec<u8>>> {
+/// A removal can be in any history of the cluster, so `--timeline` does not apply. Also returns why one is unread.
+async fn later_roles(
+    source: &str,
+    options: Options,
+    state: &Restored,
+    matches: &ArgMatches,
+) -> Result<(Vec<Vec<u8>>, Option<archive::Error>)> {
     let options = Options { timeline: None, ..options };
     let archive = Archive::open(Location::open(source, archive_flags::credentials(matches))?, options).await?;
 
-    let mut all = Vec::new();
+    let (mut all, mut unread) = (Vec::new(), None);
     for roles in archive.later_roles(state).await {
         match roles {
             Ok(roles) => all.extend(roles),
-            Err(error) => {
-                out::warning(&format!("recent removals of applications may be missing, so repeat them: {error}"))
-            }
+            Err(error) => unread = Some(error),
         }
     }
-    Ok(all)
+    Ok((all, unread))
 }
 
 fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>, archive: Option<&str>) -> Result<()> {

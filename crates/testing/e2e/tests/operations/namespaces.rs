@@ -146,7 +146,7 @@ async fn owners_return_first_and_the_namespace_last(program: PathBuf) {
     assert!(!format!("{preview:?}{report}").contains("hunter2"));
     assert_eq!(revision(&registry.client).await, deleted);
 
-    registry.restore("--yes").await.expect(0, &["Restored 11 objects"]);
+    registry.restore("--yes").await.expect(1, &["not restored: 1 object", "Restored 11 objects"]);
     let expected = "example.com/widgets/shop/w pods/shop/bare secrets/shop/password serviceaccounts/shop/robot \
                     services/endpoints/shop/manual services/specs/shop/web deployments/shop/web secrets/shop/token \
                     replicasets/shop/web-1 namespaces/shop configmaps/shop/tenant";
@@ -225,7 +225,7 @@ async fn the_preview_names_what_cannot_return() {
 
     let ran = registry.restore("--yes").await;
     ran.expect(
-        0,
+        1,
         &[
             "example.com/w: its CustomResourceDefinition is gone. Install that, and run the command again with --rev",
             "secrets/of-w: its owner Widget w does not return",
@@ -237,16 +237,16 @@ async fn the_preview_names_what_cannot_return() {
             "deleting: its volume b is being deleted",
             "taken: its volume d now belongs to another claim",
             &format!("run it again soon with --rev {good}.\nRestored 7 objects"),
-            "Not restored: 5 objects",
+            "not restored: 5 objects",
         ],
     );
     assert!(!ran.stdout.contains("retained:"), "{ran:?}");
 
     let again = format!("--rev {good} --yes");
     registry.store(DEFINITION, definition("v2")).await;
-    registry.restore(&again).await.expect(0, &["Nothing to restore", "no longer has a namespaced version v1"]);
+    registry.restore(&again).await.expect(1, &["Nothing to restore", "no longer has a namespaced version v1"]);
     let defined = registry.store(DEFINITION, definition("v1")).await;
-    registry.restore(&again).await.expect(0, &["Restored 2 objects"]);
+    registry.restore(&again).await.expect(1, &["Restored 2 objects"]);
     assert_eq!(registry.txns_after(defined).await, [["example.com/widgets/shop/w"], ["secrets/shop/of-w"]]);
 }
 

@@ -55,7 +55,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let shown = String::from_utf8_lossy(path).into_owned();
     if path == b"-" {
-        out::warning("`-` is the name of a file here. The snapshot is not written to standard output");
+        return Err(Failure::arguments("a snapshot cannot be written to standard output: give the name of a file"));
     }
     let session = Session::open(matches).await.map_err(|failure| match failure.exit {
         Exit::BadConnection => failure.exiting(Exit::Interrupted),

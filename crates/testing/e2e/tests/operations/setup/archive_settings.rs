@@ -22,6 +22,14 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
     setup.admin(&format!("{restore} --output new --yes")).await;
     setup.admin("diff <(grep ^archive- cluster/m1/etcd.yaml) <(grep ^archive- new/m1/etcd.yaml)").await;
 
+    setup.admin("etcdctl snapshot save file.db").await;
+    let from_file =
+        "env -u ETCDUTL_ADMIN etcdutl cluster restore file.db --archive b --output other --yes m1=127.0.0.1";
+    setup.refused(from_file, "either --recipient or --unencrypted").await;
+    setup
+        .admin(&format!("{from_file} --recipient {recipient}; grep -q {recipient} other/m1/etcd.yaml; rm -r other"))
+        .await;
+
     for (flags, text) in [
         ("--archive b --retain 1M", "ambiguous"),
         ("--archive b --retain 1m", "ambiguous"),
@@ -36,6 +44,8 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
     ] {
         setup.refused(&format!("etcdutl cluster init --output other {flags} m1=127.0.0.1"), text).await;
     }
+    setup.refused("etcdutl cluster add-client app --prefix /a", "also covers keys such as").await;
+    setup.refused("etcdutl cluster add-client app --prefix '/a/*'", "no wildcards").await;
     setup.refused("etcdutl cluster add-client app --prefix /a/ --prefix /b/", "grant-permission").await;
     setup.refused("etcdutl cluster add-client app --prefix /a/ --cert-lifetime 6m", "write 6mo for months").await;
 }
@@ -44,7 +54,7 @@ async fn init_sets_the_retention_and_the_recipient_and_a_restore_keeps_them() {
 async fn doctor_prints_the_command_that_shortens_older_data() {
     let mut setup = start_with("settings-shorter", "--retain=90d").await;
     expect_archived(&setup).await;
-    setup.admin("sed -i s/retain=90d/retain=30d/ cluster/m1/etcd.yaml").await;
+    setup.admin("sed -i s/retain=90d/retain=30d/ hosts/m1/etcd.yaml").await;
     setup.restart().await;
 
     let finding = setup.expect_finding("", "longer-retention").await;
@@ -88,7 +98,7 @@ async fn a_directory_that_the_members_do_not_share_is_a_finding() {
     let mut setup = super::archiver::start("settings-local", 2).await;
     setup.expect_no_finding().await;
 
-    setup.admin("sed -i 's,^archive-location: .*backup,&2,' cluster/m2/etcd.yaml").await;
+    setup.admin("sed -i 's,^archive-location: .*backup,&2,' hosts/m2/etcd.yaml").await;
     setup.restart().await;
     assert!(setup.expect_finding("", "local-archive").await.contains("on m"));
 }
