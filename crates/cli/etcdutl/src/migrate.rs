@@ -41,7 +41,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     let target = TARGET_VERSION.value(matches);
     let version = check_version(&target).map_err(Failure::arguments)?;
     let dir = PathBuf::from(DATA_DIR.value(matches));
-    if let Location::Image(path) = Location::of(&dir) {
+    if let Location::Image(path) | Location::Copy(path) = Location::of(&dir) {
         let text = match path.is_file() {
             true if path == dir => format!("{} is a file: give a data directory", path.display()),
             true => format!("{} is an etcd database: migrate it with etcd's own etcdutl", path.display()),

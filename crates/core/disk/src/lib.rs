@@ -18,7 +18,7 @@ mod sim;
 pub use error_path::{PathAndReason, path_and_reason};
 pub use lenient::LenientFile;
 pub use os::{
-    BackgroundGuard, BackgroundJob, BackgroundWork, Change, DirectoryLock, OsDisk, if_cached, is_same_directory,
+    BackgroundGuard, BackgroundJob, BackgroundWork, Change, DirectoryLock, Mirror, OsDisk, if_cached, is_same_directory,
 };
 pub use overlay::Overlay;
 pub use segment::{

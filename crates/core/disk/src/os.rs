@@ -8,6 +8,7 @@ mod background;
 mod cached;
 mod changes;
 mod directory;
+mod mirror;
 mod syncs;
 
 use locks::{Mutex, RwLock};
@@ -27,12 +28,14 @@ use crate::{Disk, DiskFile, OpenMode, Root, check_path, parent};
 use background::Background;
 use changes::{KnownFiles, Sampled, directory_change};
 use directory::{At, not_synced};
+use mirror::{Editor, Mirrored};
 use syncs::Syncs;
 
 pub use background::{BackgroundGuard, BackgroundJob, BackgroundWork};
 pub use cached::if_cached;
 pub use changes::Change;
 pub use directory::{DirectoryLock, is_same_directory};
+pub use mirror::Mirror;
 
 /// The files below one root directory.
 #[derive(Debug, Clone)]
@@ -48,6 +51,7 @@ pub struct OsDisk {
     syncs: bool,
     frozen: Frozen,
     background: Arc<Background>,
+    mirrored: Option<Arc<Mirrored>>,
 }
 
 /// An open file of an [`OsDisk`].
@@ -90,6 +94,7 @@ impl OsDisk {
             syncs: true,
             frozen: Frozen::default(),
             background: Arc::default(),
+            mirrored: None,
         };
         disk.create_dir("")?;
         disk.hold("")?;
@@ -154,6 +159,41 @@ impl OsDisk {
         replace().map_err(self.with_path(dir))
     }
 
+    /// Updates this mirror whenever one of its files is created, renamed or removed.
+    pub fn with_mirror(self, mirror: Mirror) -> OsDisk {
+        OsDisk { mirrored: Some(Arc::new(Mirrored::new(mirror))), ..self }
+    }
+
+    /// Repairs the mirror, and gives its list the present time. After an error, the mirror has no list.
+    pub fn renew_mirror(&self) -> io::Result<()> {
+        self.mirror().map_or(Ok(()), |mut mirror| mirror.update(None).and_then(|()| mirror.renew()))
+    }
+
+    /// Repeats an update of the mirror that has failed, as it does on a full disk.
+    pub fn retry_mirror(&self) {
+        if let Some(mut mirror) = self.mirror().filter(|mirror| !mirror.has_list()) {
+            let _ = mirror.update(None);
+        }
+    }
+
+    /// Empties the mirror until its next update.
+    pub fn clear_mirror(&self) {
+        if let Some(mut mirror) = self.mirror() {
+            mirror.clear();
+        }
+    }
+
+    /// The mirror, if it covers one of these paths.
+    fn mirror_of(&self, paths: &[&str]) -> Option<Editor<'_>> {
+        let mirrored = self.mirrored.as_ref()?;
+        paths.iter().any(|path| mirrored.covers(path)).then(|| self.mirror())?
+    }
+
+    fn mirror(&self) -> Option<Editor<'_>> {
+        self.frozen.check().ok()?;
+        self.mirrored.as_ref()?.edit(|path| self.locate(path, Root::Refused).ok())
+    }
+
     /// The path under which the root directory was opened.
     pub fn root(&self) -> &Path {
         &self.root
@@ -211,8 +251,16 @@ impl OsDisk {
         if writes {
             self.frozen.check().map_err(self.with_path(path))?;
         }
+        let mirror = writes.then(|| self.mirror_of(&[path])).flatten();
+        let own_names = 1 + u64::from(mirror.as_ref().is_some_and(|mirror| mirror.links_to(path)));
+
         let stable_names = if writes { None } else { self.names.try_write() };
-        let file = self.background.open(|| open_file(&at, mode)).map_err(self.with_path(path))?;
+        let file = self.background.open(|| open_file(&at, mode, own_names)).map_err(self.with_path(path))?;
+        // The file is new, or may have been replaced by a copy.
+        if let Some(mut mirror) = mirror {
+            let _ = mirror.update(None);
+        }
+
         let open = Arc::new(Sampled::new(file));
         if writes || stable_names.is_some() {
             self.files.opened(path, &open, writes);
@@ -228,8 +276,9 @@ impl OsDisk {
     }
 }
 
-/// Opens a file. A file that is opened for writing never shares its contents with another directory.
-fn open_file(at: &At, mode: OpenMode) -> io::Result<File> {
+/// Opens a file, which has `own_names` on this disk. One that is opened for writing never shares its contents with
+/// another disk.
+fn open_file(at: &At, mode: OpenMode, own_names: u64) -> io::Result<File> {
     let file = at.open(match mode {
         OpenMode::Read => OFlags::RDONLY,
         OpenMode::ReadWrite => OFlags::RDWR,
@@ -240,7 +289,8 @@ fn open_file(at: &At, mode: OpenMode) -> io::Result<File> {
     if found.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
     }
-    let is_shared = mode == OpenMode::ReadWrite && found.is_file() && (found.nlink() > 1 || at.link().is_some());
+    let is_shared =
+        mode == OpenMode::ReadWrite && found.is_file() && (found.nlink() > own_names || at.link().is_some());
     if is_shared { unshare(at, &file) } else { Ok(file) }
 }
 
@@ -292,6 +342,7 @@ impl Disk for OsDisk {
         if source.is_dir() && source.link().is_none() {
             return Err(self.with_path(from)(io::ErrorKind::IsADirectory.into()));
         }
+        let mirror = self.mirror_of(&[from, to]);
         let _names = self.names.read();
         let (moved, replaced) = (self.files.take(from), self.files.take(to));
         if let Err(error) = self.background.unlink(&target, parent(to), || source.rename(&target)) {
@@ -300,11 +351,21 @@ impl Disk for OsDisk {
             return Err(self.with_path(from)(error));
         }
         self.files.put(to, moved);
+
+        if let Some(mut mirror) = mirror {
+            let _ = mirror.update(None);
+        }
         Ok(())
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
         let at = self.locate(path, Root::Refused)?;
+        // The link goes first, because only a file without a name is freed in steps.
+        let mut mirror = self.mirror_of(&[path]);
+        if let Some(mirror) = &mut mirror {
+            let _ = mirror.update(Some(path));
+        }
+
         let _names = self.names.read();
         self.files.take(path);
         self.background.unlink(&at, parent(path), || at.remove()).map_err(self.with_path(path))
@@ -320,20 +381,7 @@ impl Disk for OsDisk {
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        let at = self.locate(dir, Root::Allowed)?;
-        let read = || {
-            let mut names = Vec::new();
-            for entry in rustix::fs::Dir::new(at.open(OFlags::DIRECTORY)?)? {
-                // Quorate creates only UTF-8 names.
-                match entry?.file_name().to_str() {
-                    Ok("." | "..") | Err(_) => {}
-                    Ok(name) => names.push(name.to_owned()),
-                }
-            }
-            names.sort_unstable();
-            Ok(names)
-        };
-        read().map_err(self.with_path(dir))
+        self.locate(dir, Root::Allowed)?.list().map_err(self.with_path(dir))
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {

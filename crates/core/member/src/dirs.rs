@@ -8,6 +8,8 @@ pub const LOG: &str = "member/log";
 pub const STORE: &str = "member/store";
 /// Snapshots that have been received and not yet installed.
 pub const SNAPSHOTS: &str = "member/snap";
+/// The record of events.
+pub const EVENTS: &str = "member/events";
 /// Copies of the store from before a snapshot that may lack some of its writes.
 pub const BEFORE_SNAPSHOT: &str = "member/before-snapshot";
 /// The prefix of the files with entries that a leader has replaced.

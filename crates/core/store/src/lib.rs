@@ -101,7 +101,7 @@ pub use roster::{Change, ChangeKind, Roster};
 pub use selection::Selection;
 pub use settings::Settings;
 pub use stats::Stats;
-pub use storage::{BlockedSweep, IndexWriter, Prefix, Scrub, Survey, remove_index_of};
+pub use storage::{BlockedSweep, IndexWriter, Prefix, SEGMENT_SUFFIX, Scrub, Survey, remove_index_of};
 pub use store::Store;
 pub use v2_store::V2Store;
 pub use view::{ImagePlan, View};

@@ -27,6 +27,7 @@ pub use index::IndexWriter;
 pub(crate) use install::Installer;
 pub(crate) use layout::{Layout, exists};
 pub(crate) use name::Name;
+pub use name::SEGMENT_SUFFIX;
 pub(crate) use open::{Opened, open};
 pub(crate) use rewrite::{SharedSweep, Sweep};
 pub use scrub::{Scrub, remove_index_of};

@@ -31,6 +31,7 @@ pub struct Usage {
 pub fn defrag(dir: &Path, lock_timeout: LockTimeout, begin: impl FnOnce(&Usage)) -> Result<[Usage; 2], Error> {
     let dir = match Location::of(dir) {
         Location::Member(dir) => dir,
+        Location::Copy(path) => return Err(Error::Refused(format!("{} is not a data directory", path.display()))),
         Location::Image(path) => {
             let path = if path == dir { path.join(DATABASE) } else { path };
             std::fs::metadata(&path).map_err(Error::file("stat", &path))?;

@@ -59,7 +59,7 @@ pub fn export(
     report: &dyn Fn(Progress),
     verified: impl FnOnce(&Summary),
 ) -> Result<Exported, Error> {
-    let disk = open_for_etcd(dir, wal_dir)?;
+    let disk = open_for_etcd(dir, wal_dir)?.with_mirror(crate::MIRROR);
     let mut locks = vec![wait_for_lock(dir, lock_timeout, || disk.lock_directory(""))?];
     let found = migration::find(&disk)?;
     check(dir, wal_dir, found)?;

@@ -145,7 +145,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHi
             };
             Ok((survivor, StoredHistory::new(&lineage, None, None)))
         }
-        Location::Image(path) => {
+        Location::Image(path) | Location::Copy(path) => {
             std::fs::metadata(&path).map_err(Error::file("stat", &path))?;
             Err(Error::Refused(format!("{} is not a data directory", path.display())))
         }

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use member::migration::DATABASE;
+use member::migration::{DATABASE, guard};
 
-use crate::{Error, foreign, stray};
+use crate::{Error, advice, copy, foreign, stray};
 
 /// A copied data directory has its database this far below it.
 const DEPTH_MAX: usize = 3;
@@ -14,6 +14,23 @@ const DEPTH_MAX: usize = 3;
 /// # Errors
 /// The cause and the remedy.
 pub fn check_guard(dir: &Path) -> Result<(), Error> {
+    // The guard of a member that has only lost its store still has its note.
+    if copy::is_copy(&dir.join(DATABASE)) && !dir.join(guard::NOTE).exists() {
+        return Err(Error::Refused(format!(
+            "{DATABASE} is a copy from another data directory, on which no member can start. Move {} elsewhere, and \
+             give that to `etcdutl snapshot restore` (docs/guides/backup.md)",
+            advice::argument(&dir.join("member"))
+        )));
+    }
+
+    if copy::has_replaced_mirror(dir) {
+        return Err(Error::Refused(format!(
+            "{DATABASE} was replaced by a copy, which does not restore it. Move {} elsewhere. The member then starts \
+             with its current data, or you can give the copy to `etcdutl snapshot restore` (docs/guides/backup.md)",
+            advice::argument(&dir.join(DATABASE))
+        )));
+    }
+
     let Some(path) = stray::entries(&dir.join(DATABASE)).find(|path| has_backup(path, DEPTH_MAX)) else {
         return Ok(());
     };
@@ -28,5 +45,7 @@ pub fn check_guard(dir: &Path) -> Result<(), Error> {
 
 /// Whether there is a possible backup at `path`, or up to `depth` levels below it.
 fn has_backup(path: &Path, depth: usize) -> bool {
-    foreign::may_be_backup(path) || (depth > 0 && stray::entries(path).any(|path| has_backup(&path, depth - 1)))
+    foreign::may_be_backup(path)
+        || copy::is_copy(path)
+        || (depth > 0 && stray::entries(path).any(|path| has_backup(&path, depth - 1)))
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use store::{HashKv, ReadError, snapshot};
 
+use crate::copy::{self, TornEnd};
 use crate::location::{Location, LockTimeout, open_image, read_member};
 use crate::{Error, foreign};
 
@@ -14,6 +15,7 @@ use crate::{Error, foreign};
 pub fn hash_kv(path: &Path, revision: i64, lock_timeout: LockTimeout) -> Result<HashKv, Error> {
     let hashed = match Location::of(path) {
         Location::Member(dir) => read_member(&dir, lock_timeout)?.store.view().hash_kv(revision),
+        Location::Copy(path) => copy::open(&path, TornEnd::Refused)?.view().hash_kv(revision),
         Location::Image(file) => snapshot::hash_kv(&open_image(&file, lock_timeout)?, revision),
     };
     hashed.map_err(|error| match error {

@@ -8,14 +8,15 @@
 //!                        ──▶ salvage ──▶ backup
 //! ```
 //!
-//! A path may name a backup, an etcd database file, or a Quorate or etcd data directory. A directory in use is refused
-//! after the [`LockTimeout`]. Error messages match etcd's where it has an equivalent. This crate must never print, parse a
-//! command line, or use the network except to resolve the host names of members.
+//! A path may name a backup, an etcd database file, a Quorate or etcd data directory, or a copy of `member/snap/db`. A
+//! directory in use is refused after the [`LockTimeout`]. Error messages match etcd's where it has an equivalent. This
+//! crate must never print, parse a command line, or use the network except to resolve the host names of members.
 
 mod accept_loss;
 pub mod advice;
 pub mod bitnami;
 mod cluster;
+mod copy;
 mod defrag;
 mod dropped;
 mod dry_run;
@@ -40,6 +41,7 @@ pub mod stray;
 mod usage;
 
 pub use accept_loss::accept_loss;
+pub use copy::MIRROR;
 pub use defrag::{Usage, defrag};
 pub use dropped::dropped;
 pub use dry_run::{DryRun, Space, dry_run};

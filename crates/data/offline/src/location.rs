@@ -13,7 +13,7 @@ use store::{Settings, Store};
 use crate::file::Backup;
 use crate::ownership::AsOwner;
 use crate::stray::entries;
-use crate::{Error, links};
+use crate::{Error, MIRROR, copy, links};
 
 /// The interval between attempts to take a lock. The OS offers no blocking lock with a timeout.
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
@@ -28,6 +28,8 @@ pub enum Location {
     Image(PathBuf),
     /// A Quorate data directory.
     Member(PathBuf),
+    /// A copy of Quorate's `member/snap/db`, or a directory above one.
+    Copy(PathBuf),
 }
 
 impl Location {
@@ -35,6 +37,9 @@ impl Location {
     pub fn of(path: &Path) -> Location {
         if is_ours(path) {
             return Location::Member(path.to_owned());
+        }
+        if copy::exists(path) {
+            return Location::Copy(path.to_owned());
         }
         let database = path.join(DATABASE);
         if database.exists() {
@@ -88,15 +93,17 @@ pub(crate) fn open_image(path: &Path, lock_timeout: LockTimeout) -> Result<Backu
     if found.is_dir() && path.ends_with(DATABASE) {
         return Err(Error::Refused(format!(
             "{} is a directory, and there is no complete data beside it: if an import or an export was interrupted, \
-             run it again",
-            path.display()
+             run it again{}",
+            path.display(),
+            copy::explain_missing(path)
         )));
     }
     if found.is_dir() {
         return Err(Error::Refused(format!(
-            "{} is a directory without {} or {DATABASE}: give a backup, or the directory that contains `member`",
+            "{} is a directory without {} or {DATABASE}: give a backup, or the directory that contains `member`{}",
             path.display(),
-            dirs::STORE
+            dirs::STORE,
+            copy::explain_missing(path)
         )));
     }
     let file = File::open(path).map_err(Error::file("open", path))?;
@@ -128,8 +135,35 @@ pub(crate) fn open_for_etcd(dir: &Path, wal_dir: Option<&Path>) -> Result<OsDisk
 pub(crate) struct Locked {
     /// Its store.
     pub(crate) store: Store,
-    _owner: Option<AsOwner>,
+    _writer: Option<Writer>,
     _locks: Vec<DirectoryLock>,
+}
+
+/// Writes to a store as its owner. Its mirror is empty meanwhile, because only a file with one name changes its owner.
+struct Writer {
+    disk: OsDisk,
+    owner: Option<AsOwner>,
+}
+
+impl Writer {
+    fn new(disk: &OsDisk) -> Writer {
+        let disk = disk.clone().with_mirror(MIRROR);
+        disk.clear_mirror();
+        Writer { owner: Writer::as_owner(&disk), disk }
+    }
+
+    fn as_owner(disk: &OsDisk) -> Option<AsOwner> {
+        AsOwner::of_member(disk.root(), &["member", dirs::STORE], None)
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        drop(self.owner.take());
+        let _owner = Writer::as_owner(&self.disk);
+        // The next start of the member tries again, and reports an error.
+        let _ = self.disk.renew_mirror();
+    }
 }
 
 /// Opens the store of a Quorate data directory without modifying any file.
@@ -140,7 +174,7 @@ pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locke
 /// Opens the store of a Quorate data directory for writing, as its owner.
 pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked, Error> {
     store_links(dir).try_for_each(|part| links::check_link(dir, part))?;
-    lock_and_open(dir, lock_timeout, |disk| (disk, AsOwner::of_member(dir, &["member", dirs::STORE], None)))
+    lock_and_open(dir, lock_timeout, |disk| (disk.clone(), Some(Writer::new(&disk))))
 }
 
 /// The links on the way to the store. Copies of the data directory share their targets.
@@ -151,14 +185,14 @@ fn store_links(dir: &Path) -> impl Iterator<Item = &'static str> {
 fn lock_and_open<D: Disk>(
     dir: &Path,
     lock_timeout: LockTimeout,
-    wrap: impl FnOnce(OsDisk) -> (D, Option<AsOwner>),
+    wrap: impl FnOnce(OsDisk) -> (D, Option<Writer>),
 ) -> Result<Locked, Error> {
     let (disk, _locks) = lock_store(dir, lock_timeout)?;
     repair::check_complete(&disk).map_err(|fault| Error::of_member(dir, fault))?;
-    let (disk, _owner) = wrap(disk);
+    let (disk, _writer) = wrap(disk);
     let store = Store::open(&disk, dirs::STORE, Settings::default()).map_err(|fault| Error::of_member(dir, fault))?;
     repair::check_stopped_store(&disk, &store).map_err(|fault| Error::of_member(dir, fault))?;
-    Ok(Locked { store, _owner, _locks })
+    Ok(Locked { store, _writer, _locks })
 }
 
 fn lock_store(dir: &Path, lock_timeout: LockTimeout) -> Result<(OsDisk, Vec<DirectoryLock>), Error> {
@@ -222,7 +256,7 @@ pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<Logs, E
         let needs_decision = tail::needs_decision(&disk, &store, &recovered, would_doubt)?;
         let loss = tail::possible_loss(&disk, &recovered)?;
         let loss = loss.or(needs_decision.then(|| "its log may have lost its end".to_owned()));
-        let locked = Locked { store, _owner: None, _locks };
+        let locked = Locked { store, _writer: None, _locks };
         Ok(Logs { locked, recovered, defects: Defects { damage, loss }, needs_decision })
     });
     examined.map_err(|fault| Error::of_member(dir, fault))

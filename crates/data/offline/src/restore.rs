@@ -237,7 +237,7 @@ impl Partial {
         let read = match Location::of(source) {
             Location::Member(dir) => stray::entries(&dir.join(dirs::STORE)).collect(),
             // It is already open.
-            Location::Image(_) => Vec::new(),
+            Location::Image(_) | Location::Copy(_) => Vec::new(),
         };
         let mut trees = vec![self.path.clone(), self.data_dir.join(MEMBER)];
         trees.extend(self.wal_dir.as_ref().map(|wal_dir| wal_dir.dir.clone()));

@@ -1,4 +1,4 @@
-//! The source of a restore: a backup, or the data directory of a member.
+//! The source of a restore: a backup, a copy of `member/snap/db`, or the data directory of a member.
 //!
 //! The store of a data directory may lag behind its log. The remaining entries may have been acknowledged to clients,
 //! so all of them are applied, as if this member had been elected. They are applied to a copy; the source is not
@@ -16,6 +16,7 @@ use store::snapshot::{self, WriteError};
 use store::{Entry, EntryKind, Settings, Store, View};
 
 use crate::Error;
+use crate::copy::{self, TornEnd};
 use crate::file::Backup;
 use crate::location::{Defects, Location, LockTimeout, Locked, Logs, open_image, read_logs};
 
@@ -40,6 +41,7 @@ pub(crate) struct Source {
 enum State {
     Image(Arc<Backup>),
     Member(Box<Locked>),
+    Copy(View),
 }
 
 impl Source {
@@ -47,6 +49,11 @@ impl Source {
     pub(crate) fn open(path: &Path, skip_hash_check: bool, lock_timeout: LockTimeout) -> Result<Source, Error> {
         let database = match Location::of(path) {
             Location::Member(dir) => return Source::of_member(&dir, lock_timeout),
+            Location::Copy(path) => {
+                let torn_end = if skip_hash_check { TornEnd::Accepted } else { TornEnd::Refused };
+                let state = State::Copy(copy::open(&path, torn_end)?.view());
+                return Ok(Source { state, entries: Vec::new(), unverified: None, defects: Defects::default() });
+            }
             Location::Image(database) => database,
         };
         fs::File::open(&database).map_err(Error::file("open", &database))?;
@@ -103,6 +110,7 @@ impl Source {
         let image = match self.state {
             State::Image(backup) => backup,
             State::Member(locked) => write(&locked.store.view(), &disk.root().join(IMAGE))?,
+            State::Copy(view) => write(&view, &disk.root().join(IMAGE))?,
         };
         if self.entries.is_empty() {
             return Ok(image);

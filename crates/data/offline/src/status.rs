@@ -6,7 +6,9 @@ use std::path::Path;
 use bolt::Image;
 use prost::Message;
 use proto::mvccpb::KeyValue;
+use store::View;
 
+use crate::copy::{self, TornEnd};
 use crate::location::{Location, LockTimeout, open_image, read_member};
 use crate::{Error, foreign};
 
@@ -45,15 +47,9 @@ fn read(path: &Path, lock_timeout: LockTimeout) -> Result<Status, Error> {
     let size_bytes = match Location::of(path) {
         Location::Member(dir) => {
             let view = read_member(&dir, lock_timeout)?.store.view();
-            let mut result = Ok(());
-            view.pairs(&mut |pair| {
-                if result.is_ok() {
-                    result = tally.add(pair.bucket, pair.pair);
-                }
-            })?;
-            result?;
-            view.image()?.size_bytes()
+            tally.add_view(&view)?
         }
+        Location::Copy(path) => tally.add_view(&copy::open(&path, TornEnd::Refused)?.view())?,
         Location::Image(file) => each_pair(&file, lock_timeout, |bucket, pair| tally.add(bucket, pair))?,
     };
     let Tally { hash, revision, live, pairs, version } = tally;
@@ -118,6 +114,18 @@ struct Tally {
 }
 
 impl Tally {
+    /// Adds the image of a View. Returns its size.
+    fn add_view(&mut self, view: &View) -> Result<u64, Error> {
+        let mut result = Ok(());
+        view.pairs(&mut |pair| {
+            if result.is_ok() {
+                result = self.add(pair.bucket, pair.pair);
+            }
+        })?;
+        result?;
+        Ok(view.image()?.size_bytes())
+    }
+
     /// Adds a bucket name, or a pair of that bucket.
     fn add(&mut self, bucket: &[u8], pair: Option<(&[u8], &[u8])>) -> Result<(), Error> {
         let Some((key, value)) = pair else {

@@ -6,8 +6,10 @@ use std::path::Path;
 use inspect::Usage;
 use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{UsageRequest, UsageResponse};
+use store::View;
 use store::keys::KeyRange;
 
+use crate::copy::{self, TornEnd};
 use crate::location::{Location, LockTimeout, read_member};
 use crate::status::{Row, each_pair};
 use crate::{Error, foreign};
@@ -25,13 +27,17 @@ fn read(path: &Path, request: UsageRequest, lock_timeout: LockTimeout) -> Result
     let prefix = request.prefix.clone();
     let [mut usage, mut history] = [false, true].map(|history| Usage::new(UsageRequest { history, ..request.clone() }));
     let mut revision = 0;
+    let mut add_view = |view: View| {
+        view.each_size(KeyRange::From(&prefix), |key, bytes, version| usage.add(key, bytes, version));
+        view.each_history_size(KeyRange::From(&prefix), usize::MAX, |key, bytes, old| history.add(key, bytes, old));
+        revision = view.revision();
+    };
     match Location::of(path) {
         Location::Member(dir) => {
             let view = read_member(&dir, lock_timeout)?.store.view();
-            view.each_size(KeyRange::From(&prefix), |key, bytes, version| usage.add(key, bytes, version));
-            view.each_history_size(KeyRange::From(&prefix), usize::MAX, |key, bytes, old| history.add(key, bytes, old));
-            revision = view.revision();
+            add_view(view);
         }
+        Location::Copy(path) => add_view(copy::open(&path, TornEnd::Refused)?.view()),
         Location::Image(file) => {
             let (mut live, mut old) = (BTreeMap::<Vec<u8>, (u64, i64)>::new(), BTreeMap::new());
             each_pair(&file, lock_timeout, |bucket, pair| {

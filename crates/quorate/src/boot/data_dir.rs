@@ -12,7 +12,7 @@ use std::io::{self, ErrorKind};
 /// Opens the data directory, and creates it if it is missing.
 pub fn open(config: &Config) -> Result<OsDisk, StartError> {
     let disk = OsDisk::new(&config.data_dir).map_err(|error| unusable(config, error))?;
-    let disk = wal_dir::place(config, disk);
+    let disk = wal_dir::place(config, disk).with_mirror(offline::MIRROR);
     Ok(if config.unsafe_no_fsync { disk.without_sync() } else { disk })
 }
 

@@ -57,6 +57,11 @@ impl At {
         At { below: below.into(), ..self.clone() }
     }
 
+    /// An entry of this directory.
+    pub fn join(&self, name: &str) -> At {
+        self.with(self.below.join(name))
+    }
+
     /// The path that the operator knows. It may lead elsewhere by now.
     pub fn shown(&self) -> PathBuf {
         if self.is_base() { self.base_path.clone() } else { self.base_path.join(&self.below) }
@@ -85,6 +90,20 @@ impl At {
             Some(base) if self.is_base() => Ok(base.clone()),
             _ => self.open(OFlags::DIRECTORY).map(Arc::new),
         }
+    }
+
+    /// The names in this directory, sorted.
+    pub fn list(&self) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        for entry in rustix::fs::Dir::new(self.open(OFlags::DIRECTORY)?)? {
+            // Quorate creates only UTF-8 names.
+            match entry?.file_name().to_str() {
+                Ok("." | "..") | Err(_) => {}
+                Ok(name) => names.push(name.to_owned()),
+            }
+        }
+        names.sort_unstable();
+        Ok(names)
     }
 
     /// Follows symbolic links.

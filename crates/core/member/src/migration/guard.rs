@@ -1,7 +1,8 @@
-//! The guard: an empty directory with the name of etcd's database.
+//! The guard: a directory with the name of etcd's database.
 //!
 //! etcd 3.4 to 3.7 exit when they cannot open that file. Without the guard, etcd would take Quorate's data directory
-//! for an empty one, and serve an empty store under the same cluster id.
+//! for an empty one, and serve an empty store under the same cluster id. A real disk fills it with
+//! [links](disk::Mirror) to the store's segments.
 
 use super::layout::DATABASE;
 use crate::Fault;
@@ -9,12 +10,13 @@ use crate::files::{self, at};
 use disk::Disk;
 
 /// The file that explains the guard.
-const NOTE: &str = "member/README.txt";
+pub const NOTE: &str = "member/README.txt";
 const TEXT: &str = "\
 This data directory belongs to Quorate. etcd cannot read it.
 
-snap/db is an empty directory on purpose. It makes etcd exit, which would
-otherwise serve an empty store from here. Do not remove it or copy into it.
+snap/db is a directory on purpose. It makes etcd exit, which would otherwise
+serve an empty store from here. Its files are hard links to those in store, so
+`etcdutl snapshot restore` accepts a copy of it. Do not remove it or copy into it.
 
 Back up:        etcdctl snapshot save FILE
 Return to etcd: stop the member, then run Quorate's

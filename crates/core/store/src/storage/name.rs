@@ -23,7 +23,8 @@ pub(crate) struct Name {
 
 pub(crate) const TEMPORARY: &str = ".tmp";
 pub(crate) const INDEX: &str = "index";
-const EXTENSION: &str = ".rev";
+/// The end of the file name of each segment.
+pub const SEGMENT_SUFFIX: &str = ".rev";
 
 impl Name {
     /// The name of the original segment with this sequence number.
@@ -32,7 +33,7 @@ impl Name {
     }
 
     pub(crate) fn parse(file: &str) -> Option<Name> {
-        let mut parts = file.strip_suffix(EXTENSION)?.split('-');
+        let mut parts = file.strip_suffix(SEGMENT_SUFFIX)?.split('-');
         let mut number = |digits: usize| {
             let part = parts.next().filter(|part| part.len() == digits)?;
             u64::from_str_radix(part, 16).ok()
@@ -43,7 +44,7 @@ impl Name {
     }
 
     pub(crate) fn file(&self) -> String {
-        format!("{:016x}-{:016x}-{:08x}{EXTENSION}", self.first, self.last, self.generation)
+        format!("{:016x}-{:016x}-{:08x}{SEGMENT_SUFFIX}", self.first, self.last, self.generation)
     }
 
     pub(crate) fn path(&self, dir: &str) -> String {

@@ -9,8 +9,6 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Relative to the data directory.
-pub const PATH: &str = "member/events";
 /// The writer keeps the file far below this size. The rest of a larger one counts as damaged.
 const READ_BYTES_MAX: u64 = 8 << 20;
 

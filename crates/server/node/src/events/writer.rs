@@ -4,6 +4,9 @@
 
 use super::file::{self, Contents};
 use super::{EVENTS_PER_KIND_MAX, Kind, Recorder, State};
+use disk::OsDisk;
+use member::boot::dirs::EVENTS;
+use member::migration::DATABASE;
 use proto::quoratepb::RecordedEvent;
 use std::io;
 use std::path::Path;
@@ -23,11 +26,17 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread.
-    pub fn start(recorder: Arc<Recorder>, data_dir: &Path) -> io::Result<Writer> {
-        let path = data_dir.join(file::PATH);
-        let shared = recorder.clone();
-        let thread = thread::Builder::new().name("events".to_owned()).spawn(move || drive(&shared, &path))?;
+    /// Starts the thread, and renews the mirror of the disk. A copy of the mirror has the file too, and counts as out of
+    /// date if its list is older than the last start.
+    pub fn start(recorder: Arc<Recorder>, disk: &OsDisk) -> io::Result<Writer> {
+        let path = disk.root().join(EVENTS);
+        // Only a file that exists can be linked. The thread reports an error.
+        let _ = file::append(&path, &[]);
+        renew_mirror(disk);
+
+        let (shared, disk) = (recorder.clone(), disk.clone());
+        let run = move || drive(&shared, &path, &|| renew_mirror(&disk));
+        let thread = thread::Builder::new().name("events".to_owned()).spawn(run)?;
         Ok(Writer { recorder, thread: Some(thread) })
     }
 }
@@ -52,10 +61,21 @@ impl Recorder {
     }
 }
 
-fn drive(recorder: &Recorder, path: &Path) {
+fn renew_mirror(disk: &OsDisk) {
+    if let Err(error) = disk.renew_mirror() {
+        tracing::warn!(
+            %error,
+            "cannot link the store's files into {DATABASE}, so a copy of that directory is no backup; use `etcdctl \
+             snapshot save`"
+        );
+    }
+}
+
+/// Calls `replaced` whenever a new file has taken the place of the old one.
+fn drive(recorder: &Recorder, path: &Path, replaced: &dyn Fn()) {
     let contents = file::read(path);
     if contents.is_damaged {
-        tracing::warn!("{} is damaged; `etcdctl events` will lack some earlier events", file::PATH);
+        tracing::warn!("{} is damaged; `etcdctl events` will lack some earlier events", EVENTS);
     }
     // The number of lines in the file, unless it must be replaced.
     let mut lines = (!contents.is_damaged).then_some(contents.events.len());
@@ -80,9 +100,12 @@ fn drive(recorder: &Recorder, path: &Path) {
 
         let saved = if appends_to.is_some() { file::append(path, &events) } else { file::replace(path, &events) };
         if let Some(error) = saved.as_ref().err().filter(|_| !is_failing) {
-            tracing::warn!(%error, "cannot write {}; a restart may forget the latest events", file::PATH);
+            tracing::warn!(%error, "cannot write {}; a restart may forget the latest events", EVENTS);
             // Otherwise a stop that cannot be written would look like a crash.
             let _ = file::mark_incomplete(path);
+        }
+        if saved.is_ok() && appends_to.is_none() {
+            replaced();
         }
         is_failing = saved.is_err();
         lines = saved.ok().map(|()| appends_to.unwrap_or(0) + events.len());
@@ -119,7 +142,7 @@ mod tests {
         let recorder = Recorder::new(MemberId(1), Term(2));
         kinds.iter().for_each(|kind| recorder.add(Event::new(*kind)));
         recorder.state.lock().is_closed = true;
-        drive(&recorder, path);
+        drive(&recorder, path, &|| {});
         recorder.since(0.0).iter().map(RecordedEvent::kind).collect()
     }
 

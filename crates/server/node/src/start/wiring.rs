@@ -124,7 +124,7 @@ impl Wiring {
 
     /// Starts the thread that saves the events.
     pub fn start_events(&self) -> io::Result<events::Writer> {
-        events::Writer::start(self.events.clone(), self.disk.root())
+        events::Writer::start(self.events.clone(), &self.disk)
     }
 
     /// Starts the thread that checks the member's files, and measures its copies. It exits when the returned sender is

@@ -1,6 +1,7 @@
 //! Quorate takes over the data directories and backups of etcd, returns them to etcd, and restores a cluster from its
 //! surviving members.
 
+mod copies;
 mod histories;
 #[cfg(feature = "all")]
 mod privileged;

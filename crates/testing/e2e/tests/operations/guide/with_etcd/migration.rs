@@ -71,7 +71,7 @@ async fn a_rollback_after_an_export_keeps_the_writes_of_etcd() {
     // Here, Quorate has the current data.
     put(&cluster.client(), "after the import").await;
     cluster.members[0].terminate().await;
-    page.run("rmdir m1/member/snap/db; cp -r m1/member/before-import/{snap,wal} m1/member").await;
+    page.run("rm -r m1/member/snap/db; cp -r m1/member/before-import/{snap,wal} m1/member").await;
     page.run_at(&mut cluster.members[0], &page.commands("Files of both programs")[1]).await;
     start_as(&mut cluster, our_program()).await;
     assert!(has(&cluster.client(), "after the import").await);
@@ -85,7 +85,7 @@ async fn a_migration_is_checked_and_finished() {
     assert!(!saved.contains("stale"), "{saved}");
     page.run(&format!("ETCDCTL_API=2 etcdctl --timeout=30s --total-timeout=30s --endpoints https://10.0.0.1:2379 {V2_TLS} set key value")).await;
     let refusal = page.try_run("etcdutl import --dry-run --data-dir m1").await.expect_err("there is a v2 key");
-    page.run(advised(&refusal, "copy-v2")).await;
+    page.run(&advised(&refusal, "copy-v2").replace("-dir DIR", "-dir m1")).await;
     cluster.members[0].flags(&["--discard-v2-keys"]);
     page.environment.push(("ETCD_DISCARD_V2_KEYS".to_owned(), "true".to_owned()));
     cluster.members[0].terminate().await;
