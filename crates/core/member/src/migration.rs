@@ -23,7 +23,7 @@ mod wal;
 
 pub use layout::{DATABASE, EXPORTED_DATABASE, Found, IMPORT_BEGUN, IMPORT_DONE, OLD_WAL, WAL, find};
 pub use progress::Progress;
-pub use source::{Rules, Source, entries_after, v2_keys_refusal};
+pub use source::{HiddenNodes, Rules, Source, entries_after, hidden_v2_nodes, v2_keys_refusal};
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! etcd 3.5 keeps the true membership there. Its bucket `members` can be stale: some releases never record a
 //! promotion, new URLs or a name in it, or the removals of `--force-new-cluster`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::raftpb::ConfState;
 use serde::Deserialize;
@@ -22,6 +22,8 @@ pub struct V2Store {
     roster: Roster,
     /// Its keys.
     pub keys: V2Keys,
+    /// The paths of its hidden nodes, as clients write them. They are never removed, so that none is missed.
+    pub hidden: BTreeSet<Vec<u8>>,
 }
 
 #[derive(Deserialize)]
@@ -71,7 +73,35 @@ impl V2Store {
         let removed = removed.names().filter_map(|id| u64::from_str_radix(id, 16).map(MemberId).ok());
         let version = cluster.child("version").map(|version| version.value);
         let roster = Roster::restore(members, removed, version, None, conf_state);
-        Some(V2Store { roster, keys: keys(root.child("1").unwrap_or_default())? })
+        let mut store = V2Store { roster, ..V2Store::default() };
+        store.add_nodes(root.child("1").unwrap_or_default())?;
+        Some(store)
+    }
+
+    fn add_nodes(&mut self, root: Node<'_>) -> Option<()> {
+        let mut waiting: Vec<&RawValue> = root.children.into_iter().flat_map(BTreeMap::into_values).collect();
+        while let Some(json) = waiting.pop() {
+            let Node { path, value, expire_time, children } = serde_json::from_str(json.get()).ok()?;
+            // Go's zero time means no expiry, and is out of range here.
+            let expiration =
+                expire_time.parse::<jiff::Timestamp>().ok().and_then(|at| at.as_nanosecond().try_into().ok());
+            self.keys.set(path.as_bytes(), children.is_none().then_some(value.as_bytes()), expiration.unwrap_or(0));
+            self.add_hidden(path.as_bytes());
+            waiting.extend(children.into_iter().flat_map(BTreeMap::into_values));
+        }
+        Some(())
+    }
+
+    /// Records the hidden nodes at and above a path of the store. A write creates its missing directories.
+    fn add_hidden(&mut self, path: &[u8]) {
+        let Some(path) = path.strip_prefix(b"/1").filter(|path| path.starts_with(b"/")) else { return };
+        let mut end = 0;
+        for name in path.split(|byte| *byte == b'/').skip(1) {
+            end += 1 + name.len();
+            if name.starts_with(b"_") {
+                self.hidden.insert(path[..end].to_vec());
+            }
+        }
     }
 
     /// Whether [`V2Store::apply`] needs an entry.
@@ -90,7 +120,12 @@ impl V2Store {
         }
         let Ok((_, _, command)) = command::decode(&entry.data) else { return };
         match command {
-            Command::Legacy(LegacyChange::Keys(request)) => self.keys.apply(&request),
+            Command::Legacy(LegacyChange::Keys(request)) => {
+                self.keys.apply(&request);
+                if ["PUT", "POST"].contains(&request.method.as_str()) {
+                    self.add_hidden(&request.path);
+                }
+            }
             Command::Legacy(LegacyChange::ClusterVersion(version)) => self.roster.set_cluster_version(version),
             Command::ClusterVersion(request) => self.roster.set_cluster_version(request.ver),
             Command::Legacy(LegacyChange::Attributes { id, name, client_urls }) => {
@@ -141,19 +176,6 @@ fn member(id: &str, node: &Node<'_>) -> Option<Member> {
         name,
         client_urls: client_urls.unwrap_or_default(),
     })
-}
-
-fn keys(root: Node<'_>) -> Option<V2Keys> {
-    let mut keys = V2Keys::default();
-    let mut waiting: Vec<&RawValue> = root.children.into_iter().flat_map(BTreeMap::into_values).collect();
-    while let Some(json) = waiting.pop() {
-        let Node { path, value, expire_time, children } = serde_json::from_str(json.get()).ok()?;
-        // Go's zero time means no expiry, and is out of range here.
-        let expiration = expire_time.parse::<jiff::Timestamp>().ok().and_then(|at| at.as_nanosecond().try_into().ok());
-        keys.set(path.as_bytes(), children.is_none().then_some(value.as_bytes()), expiration.unwrap_or(0));
-        waiting.extend(children.into_iter().flat_map(BTreeMap::into_values));
-    }
-    Some(keys)
 }
 
 #[cfg(test)]

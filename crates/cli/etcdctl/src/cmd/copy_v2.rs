@@ -3,6 +3,7 @@
 //! `source` reads everything first. `destination` then checks all that it can, and only then writes.
 
 mod destination;
+mod hidden;
 mod source;
 
 use std::time::Duration;
@@ -13,10 +14,12 @@ use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
+use jiff::Timestamp;
 use v2keys::{DEPTH_MAX, Path};
 
 use self::destination::Destination;
-use self::source::{Contents, name};
+use self::hidden::{FROM_DATA_DIR, FROM_WAL_DIR, Files, SKIP_HIDDEN};
+use self::source::{Contents, is_lossy, name};
 use crate::global::Session;
 use crate::password;
 use crate::secure::TlsFlags;
@@ -36,11 +39,13 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Copies the keys and directories of API version 2, with their TTLs, from a running etcd to the place where Quorate
 serves them. The global flags name the destination, which may be the same cluster. Stop all v2 writers first.
 
-The default path is /. Hidden nodes, whose names begin with _, cannot be listed. Each is copied only if its full path
-is given, as in `copy-v2 --from URL / /_locks /app/_secret`.
+The default path is /. No request lists hidden nodes, whose names begin with _, so the command reads their names from
+--from-data-dir. Without access to that directory, add --skip-hidden and give the full path of each, as in
+`copy-v2 --from URL --skip-hidden / /_locks /app/_secret`.
 ",
-    ..CommandSpec::new("copy-v2 --from <url> [path...]", "Copies the keys of API version 2 from a running etcd")
-        .flags(&[FROM, FROM_CACERT, FROM_CERT, FROM_KEY, FROM_USER, OVERWRITE])
+    ..CommandSpec::new("copy-v2 --from <url> [path...]", "Copies the keys of API version 2 from a running etcd").flags(
+        &[FROM, FROM_CACERT, FROM_CERT, FROM_DATA_DIR, FROM_KEY, FROM_USER, FROM_WAL_DIR, OVERWRITE, SKIP_HIDDEN],
+    )
 };
 
 const INCOMPLETE: &str = "The copy is incomplete; repeat it with the same paths and --overwrite";
@@ -59,23 +64,26 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut paths: Vec<Path> = arguments.iter().map(|path| Path::new(path)).collect();
     paths.extend(paths.is_empty().then(Path::root));
     let mut source = source(matches)?;
+    let files = Files::of(matches)?;
+
     let session = Session::open(matches).await?;
     source.total_timeout = session.given_timeout(matches).unwrap_or(READ_TIMEOUT);
-    let contents = source::read(&mut source, &paths).await.map_err(unchanged)?;
+    let contents = source::read(&mut source, &paths, files.as_ref()).await.map_err(unchanged)?;
     let destination = Destination(session.timed());
     let overwrite = OVERWRITE.is_on(matches);
+    if source.credentials.is_some() {
+        check_protected(&destination).await.map_err(unchanged)?;
+    }
     check(&destination, &paths, &contents, overwrite).await.map_err(unchanged)?;
 
     let index = contents.index;
     let deep = contents.nodes.keys().filter(|path| path.depth() > DEPTH_MAX).count();
-    let lossy = contents.nodes.iter().filter(|(path, record)| is_lossy(path.text()) || is_lossy(&record.value));
-    let lossy: Vec<String> = lossy.map(|(path, _)| name(path)).collect();
     let write = async {
         destination.raise_offset(contents.offset).await?;
         if overwrite {
             out::line(&format!("Deleted {} v2 nodes at the destination", destination.delete(&paths).await?))?;
         }
-        destination.write(contents).await
+        destination.write(contents.clone()).await
     };
     let interrupted = |why: Cancelled| Failure { text: Some("interrupted".to_owned()), ..why.failure("") };
     let mut cancellation = Cancellation::new(None)?;
@@ -85,43 +93,56 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         "Copied {} keys and {} directories, {} of them with a TTL, from index {index} of the source",
         counts.keys, counts.directories, counts.expiring
     ))?;
-    if counts.skipped > 0 {
-        let skipped = counts.skipped;
-        out::warning(&format!(
-            "{skipped} nodes were skipped, because their directory expired or the destination was written meanwhile"
-        ));
-    }
-    if let [first, ..] = &lossy[..] {
-        out::warning(&format!(
-            "{} nodes, such as {first}, contain U+FFFD. The source returns it for bytes that are not UTF-8, so they may \
-             differ from the originals",
-            lossy.len()
-        ));
-    }
     if deep > 0 {
         out::warning(&format!(
             "{deep} nodes have more than {DEPTH_MAX} names in their path. Only recursive requests can reach them"
         ));
     }
-    out::warning("hidden nodes, whose names begin with _, are copied only if they are named as arguments");
-    if source.credentials.is_some() {
-        out::warning(
-            "users are not copied. Unless the destination has authentication, all clients can access the keys",
-        );
-    }
-    match cancellation.or(source::index(&mut source)).await.map_err(|why| why.failure(""))? {
-        Ok(now) if now == index => {}
-        Ok(now) => out::warning(&format!(
-            "the source changed during the copy, from index {index} to {now}. Unless keys only expired, stop its \
-             writers and repeat the copy with --overwrite"
-        )),
-        Err(error) => out::warning(&format!("cannot tell whether the source changed during the copy: {error}")),
-    }
-    Ok(())
+
+    let verified = verify(&mut source, &paths, files.as_ref(), &contents, counts.skipped);
+    cancellation.or(verified).await.map_err(|why| why.failure(""))?
 }
 
-fn is_lossy(text: &[u8]) -> bool {
-    String::from_utf8_lossy(text).contains(char::REPLACEMENT_CHARACTER)
+/// Fails unless the destination now has what the source has.
+async fn verify(
+    source: &mut Cluster,
+    paths: &[Path],
+    files: Option<&Files>,
+    copied: &Contents,
+    skipped: usize,
+) -> Result<()> {
+    let fail = |text: String| Err(Failure::new(Exit::Error, text));
+    if skipped > 0 {
+        return fail(format!(
+            "{skipped} nodes were skipped, because their directory expired or the destination was written meanwhile. \
+             {INCOMPLETE}"
+        ));
+    }
+
+    if source::index(source).await.ok() != Some(copied.index) {
+        let unknown =
+            |failure| advise(failure, "The source may have changed during the copy; repeat it with --overwrite");
+        let later = source::read(source, paths, files).await.map_err(unknown)?;
+        let now = u64::try_from(Timestamp::now().as_nanosecond()).unwrap_or(0);
+        if let Some(path) = copied.first_change(&later, now) {
+            return fail(format!(
+                "the source changed during the copy, for example at {}. Stop its writers, and repeat the copy with \
+                 --overwrite",
+                name(path)
+            ));
+        }
+    }
+
+    let lossy = copied.nodes.iter().filter(|(path, record)| is_lossy(path.text()) || is_lossy(&record.value));
+    let lossy: Vec<String> = lossy.map(|(path, _)| name(path)).collect();
+    if !lossy.is_empty() {
+        return fail(format!(
+            "the source returns U+FFFD for bytes that are not UTF-8, so these nodes may differ from the originals: {}. \
+             Check them at the destination. All others were copied",
+            lossy.join(", ")
+        ));
+    }
+    Ok(())
 }
 
 fn source(matches: &ArgMatches) -> Result<Cluster> {
@@ -145,7 +166,17 @@ fn source(matches: &ArgMatches) -> Result<Cluster> {
     Ok(source)
 }
 
-/// All checks that precede the first change.
+/// Refuses to give everyone the keys that the source shows only to a user.
+async fn check_protected(destination: &Destination) -> Result<()> {
+    if destination.has_auth().await? {
+        return Ok(());
+    }
+    let text = "users are not copied, and the destination has no authentication, so all clients could access the keys. \
+                Enable it there first. If the keys need no protection, disable it at the source and omit --from-user";
+    Err(Failure::new(Exit::Error, text))
+}
+
+/// The checks of the nodes that precede the first change.
 async fn check(destination: &Destination, paths: &[Path], contents: &Contents, overwrite: bool) -> Result<()> {
     let refuse = |text: String| Err(Failure::new(Exit::Error, text));
     if contents.quorate_cluster == Some(destination.cluster_id().await?) {

@@ -19,6 +19,7 @@ use log::Outline;
 use prost::Message;
 use proto::etcdserverpb::InternalRaftRequest;
 use raft::{Entry, HardState};
+use std::collections::BTreeSet;
 use store::roster::Roster;
 use store::snapshot::{Metadata, Reader};
 use store::{Settings, V2Store};
@@ -198,11 +199,41 @@ pub fn v2_keys_refusal(count: usize, url: Option<&str>) -> String {
         None => "URL".to_owned(),
     };
     format!(
-        "etcd has {count} {} of API version 2, which Quorate would lose. Copy them with `etcdctl copy-v2 --from {from}` \
-         while etcd runs at that URL (docs/guides/v2.md, \"Copy the keys of etcd\"). Then, or if they are not needed, \
-         start with --discard-v2-keys (ETCD_DISCARD_V2_KEYS=true)",
+        "etcd has {count} {} of API version 2, which Quorate would lose. Copy them with `etcdctl copy-v2 --from {from} \
+         --from-data-dir DIR` while etcd runs at that URL on the data directory DIR (docs/guides/v2.md, \"Copy the keys of etcd\"). \
+         Then, or if they are not needed, start with --discard-v2-keys (ETCD_DISCARD_V2_KEYS=true)",
         if count == 1 { "key" } else { "keys" }
     )
+}
+
+/// The nodes of API version 2 that no request can list, because their names begin with `_`.
+#[derive(Clone, Debug)]
+pub struct HiddenNodes {
+    /// The member and its cluster.
+    pub identity: Identity,
+    /// The last entry that was examined.
+    pub last: Index,
+    /// Their paths. Some of them may no longer exist.
+    pub paths: BTreeSet<Vec<u8>>,
+}
+
+/// Finds the hidden nodes in the snapshot files and the log of an etcd member, which may be running.
+///
+/// # Errors
+/// If those cannot be read, or lack a part of the v2 store.
+pub fn hidden_v2_nodes(disk: &dyn Disk) -> Result<HiddenNodes, Fault> {
+    let outline = Outline::read(disk)?;
+    let Some((from, mut store)) = newest_v2_store(disk, &outline, outline.snapshot_index())? else {
+        return Err(Fault::Mismatch("etcd's member/snap has no valid snapshot of the v2 store".to_owned()));
+    };
+
+    let (_, entries) = log::entries(disk, from, from)?;
+    let last = from + entries.len() as u64;
+    let settings = Settings::default();
+    for entry in entries.into_iter().filter(|entry| !entry.data.is_empty()) {
+        store.apply(&store_entry(entry), &settings);
+    }
+    Ok(HiddenNodes { identity: outline.identity, last, paths: store.hidden })
 }
 
 /// Returns the identity of an etcd member and its log entries after `applied`.

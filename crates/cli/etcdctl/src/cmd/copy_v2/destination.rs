@@ -51,6 +51,15 @@ impl Destination {
         Ok(self.first(OFFSET.into(), Bytes::new()).await?.header.map_or(0, |header| header.cluster_id))
     }
 
+    /// Whether the cluster has authentication.
+    pub async fn has_auth(&self) -> Result<bool> {
+        match self.0.auth_status().await {
+            // etcd answers only root.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(true),
+            status => Ok(status?.enabled),
+        }
+    }
+
     /// The first node at or below the path.
     pub async fn first_node(&self, path: &Path) -> Result<Option<Path>> {
         for (key, range_end) in subtree(path) {

@@ -9,6 +9,7 @@ use quorate_client::ErrorKind;
 use syntax::version::Version;
 use v2keys::{Action, Path, Record};
 
+use super::hidden::Files;
 use crate::v2::cluster::Cluster;
 use crate::v2::error::Error;
 use crate::v2::http::{Request, Response, boolean};
@@ -20,9 +21,11 @@ const QUORATE_MIN: (u64, u64) = (3, 6);
 const ORDER_DIGITS: usize = 20;
 /// The error code of API version 2 for a user who lacks a permission.
 const UNAUTHORIZED: u64 = 110;
+/// The error codes for a path that does not exist, and for one below a key.
+const ABSENT: [u64; 2] = [100, 104];
 
 /// What is copied.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Contents {
     /// All nodes. The directory of each is among them, unless it is the root.
     pub nodes: BTreeMap<Path, Record>,
@@ -36,21 +39,11 @@ pub struct Contents {
     pub quorate_cluster: Option<u64>,
 }
 
-/// The path as a user writes it.
-pub fn name(path: &Path) -> String {
-    if path.is_root() { "/".to_owned() } else { String::from_utf8_lossy(path.text()).into_owned() }
-}
+impl Contents {
+    /// Adds a listing.
+    fn add(&mut self, reply: Reply) -> Result<()> {
+        self.offset = self.offset.max(reply.index);
 
-/// Reads the trees at these paths, and the directories above them.
-pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
-    let mut contents = Contents::default();
-    let mut cluster_id = None;
-    for (at, path) in paths.iter().enumerate() {
-        let response = get(source, path, Depth::Tree).await.map_err(|error| failed(&name(path), error))?;
-        let reply = Reply::of(&response).map_err(|error| failed(&name(path), error))?;
-        cluster_id = u64::from_str_radix(response.header("x-etcd-cluster-id"), 16).ok();
-        contents.index = if at == 0 { reply.index } else { contents.index };
-        contents.offset = contents.offset.max(reply.index);
         let mut listed = BTreeSet::new();
         for node in reply.nodes {
             let path = Path::new(node.key.as_bytes());
@@ -59,9 +52,64 @@ pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
                     format!("several names at the source are not UTF-8 and read as {}; rename them", name(&path));
                 return Err(Failure::new(Exit::Error, text));
             }
-            contents.nodes.insert(path, record(node)?);
+            self.nodes.insert(path, record(node)?);
+        }
+        Ok(())
+    }
+
+    /// A node that differs in a later reading, unless it has only expired. `now` is in nanoseconds since 1970.
+    pub fn first_change<'a>(&'a self, later: &'a Contents, now: u64) -> Option<&'a Path> {
+        let is_due = |path: Path| self.nodes.get(&path).and_then(|record| record.expires).is_some_and(|at| at <= now);
+        let has_expired = |path: &Path| std::iter::successors(Some(path.clone()), Path::parent).any(is_due);
+
+        let written = later.nodes.iter().find(|(path, record)| self.nodes.get(path) != Some(record));
+        let deleted = || self.nodes.keys().find(|path| !later.nodes.contains_key(path) && !has_expired(path));
+        written.map(|(path, _)| path).or_else(deleted)
+    }
+}
+
+/// Whether the source may have replaced bytes that are not UTF-8.
+pub fn is_lossy(text: &[u8]) -> bool {
+    String::from_utf8_lossy(text).contains(char::REPLACEMENT_CHARACTER)
+}
+
+/// The path as a user writes it.
+pub fn name(path: &Path) -> String {
+    if path.is_root() { "/".to_owned() } else { String::from_utf8_lossy(path.text()).into_owned() }
+}
+
+/// Reads the trees at these paths, and the directories above them. The trees have the hidden nodes that `files` name.
+pub async fn read(source: &mut Cluster, paths: &[Path], files: Option<&Files>) -> Result<Contents> {
+    let mut contents = Contents::default();
+    let (mut cluster_id, mut raft_index) = (None, 0);
+    for (at, path) in paths.iter().enumerate() {
+        let response = get(source, path, Depth::Tree).await.map_err(|error| failed(&name(path), error))?;
+        let reply = Reply::of(&response).map_err(|error| failed(&name(path), error))?;
+        cluster_id = u64::from_str_radix(response.header("x-etcd-cluster-id"), 16).ok();
+        contents.index = if at == 0 { reply.index } else { contents.index };
+        raft_index = response.header("x-raft-index").parse().unwrap_or(raft_index);
+        contents.add(reply)?;
+    }
+
+    let hidden = files.map_or(Ok(Vec::new()), |files| files.hidden_paths(cluster_id, raft_index))?;
+    for path in hidden.iter().filter(|hidden| paths.iter().any(|path| hidden.below(path).is_some())) {
+        match get(source, path, Depth::Tree).await.and_then(|response| Reply::of(&response)) {
+            Ok(reply) => contents.add(reply)?,
+            Err(Error::Refused { code, .. }) if ABSENT.contains(&code) => {
+                // A snapshot has U+FFFD in place of other bytes, and so does not tell the real name.
+                if std::str::from_utf8(path.text()).is_ok() && is_lossy(path.text()) {
+                    let text = format!(
+                        "the name of the hidden node {} is not UTF-8. Add --skip-hidden, and give the real paths of \
+                         all hidden nodes",
+                        name(path)
+                    );
+                    return Err(Failure::new(Exit::Error, text));
+                }
+            }
+            Err(error) => return Err(failed(&name(path), error)),
         }
     }
+
     for ancestor in paths.iter().flat_map(|path| std::iter::successors(path.parent(), Path::parent)) {
         if !ancestor.is_root() && !contents.nodes.contains_key(&ancestor) {
             let reply = get(source, &ancestor, Depth::Children).await.and_then(|response| Reply::of(&response));
@@ -139,6 +187,24 @@ mod tests {
         assert_eq!(expires("1970-01-01T01:00:01.5+01:00"), Ok(Some(1_500_000_000)));
         assert_eq!(expires("1969-01-01T00:00:00Z"), Ok(Some(1)));
         assert!(expires("tomorrow").is_err());
+    }
+
+    #[test]
+    fn an_expiry_is_no_change() {
+        let contents = |nodes: &[(&str, &str, Option<u64>)]| {
+            let node = |&(path, value, expires): &(&str, &str, _)| {
+                let node = Node { value: value.into(), ..Node::default() };
+                (Path::new(path.as_bytes()), Record { expires, ..record(node).unwrap() })
+            };
+            Contents { nodes: nodes.iter().map(node).collect(), ..Contents::default() }
+        };
+        let copied = contents(&[("/a", "1", None), ("/d", "", Some(10)), ("/d/b", "1", None)]);
+        let change = |later: &[_], now| copied.first_change(&contents(later), now).map(name);
+
+        assert_eq!(change(&[("/a", "1", None)], 10), None);
+        assert_eq!(change(&[("/a", "1", None)], 9).unwrap(), "/d");
+        assert_eq!(change(&[("/a", "2", None)], 10).unwrap(), "/a");
+        assert_eq!(change(&[], 10).unwrap(), "/a");
     }
 
     #[test]

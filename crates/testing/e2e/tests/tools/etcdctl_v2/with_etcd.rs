@@ -69,6 +69,50 @@ fn both_programs_agree_on_both_servers() {
     }
 }
 
+/// The command of the guide.
+fn copy_from(source: &Etcd) -> String {
+    format!("copy-v2 --from {} --from-data-dir {}", url(source), source.data().display())
+}
+
+#[test]
+fn hidden_nodes_are_found_in_the_snapshot_and_in_the_log() {
+    let (source, destination) = (serving(etcd_3_5("etcd"), 1, &["--snapshot-count=20"]), quorate());
+    let (from, to) = (Shell::v2(&source), Shell::v2(&destination));
+    let write = |at: &str| {
+        for line in [
+            "set @/_a x",
+            "set @/_b/c/_d/e x",
+            "mkdir @/_empty",
+            "mk --in-order @/_queue x",
+            "set @/_gone x",
+            "rm @/_gone",
+        ] {
+            from.ok(&line.replace('@', at));
+        }
+    };
+    write("/old");
+    (0..20).for_each(|_| drop(from.ok("set /_top x")));
+    testkit::poll(|| source.data().join("member/snap").read_dir().unwrap().count(), |files| *files > 1);
+    write("/new");
+
+    assert!(to.ok(&format!("{} /old/_b", copy_from(&source))).starts_with("Copied 1 keys"));
+    assert!(to.ok(&format!("{} --overwrite", copy_from(&source))).contains("Copied 7 keys and 12 directories"));
+    for line in ["get /_top", "get @/_a", "get @/_b/c/_d/e", "ls @/_empty", "ls @/_queue"] {
+        for line in ["/old", "/new"].map(|at| line.replace('@', at)) {
+            assert_eq!(to.ok(&line), from.ok(&line));
+        }
+    }
+
+    // Other files could lack some names.
+    let copy = format!("copy-v2 --overwrite --from {} --from-data-dir", url(&source));
+    let other = serving(etcd_3_5("etcd"), 1, &[]);
+    to.says(&format!("{copy} {}", other.data().display()), 1, "belongs to another cluster");
+    let earlier = source.path("earlier");
+    testkit::command::succeed(testkit::command::new("cp").arg("-a").arg(source.data()).arg(&earlier), b"");
+    from.ok("set /_later x");
+    to.says(&format!("{copy} {earlier}"), 1, "give the directory of the member at --from");
+}
+
 #[test]
 fn keys_are_copied_to_another_cluster() {
     let (source, destination) = (serving(etcd_3_5("etcd"), 1, &[]), quorate());
@@ -79,9 +123,9 @@ fn keys_are_copied_to_another_cluster() {
     let deep = "/deep".repeat(300);
     from.ok(&format!("set {deep} x"));
     let to = Shell::v2(&destination);
-    let ran = to.run(&format!("copy-v2 --from {} / /timed/_locks", url(&source)));
+    let ran = to.run(&copy_from(&source));
     assert!(ran.exit == 0 && ran.stderr.starts_with("Warning: 44 nodes have more than 256 names"), "{ran:?}");
-    assert_eq!(ran.stderr.lines().count(), 2, "{ran:?}");
+    assert_eq!(ran.stderr.lines().count(), 1, "{ran:?}");
     assert_copied(|key| get(&source, key), &destination);
     assert_eq!(to.ok("ls -r /deep").lines().last(), Some(&*deep));
 }
@@ -92,10 +136,10 @@ fn keys_copied_within_a_cluster_are_served_after_the_switch() {
     let shell = Shell::v2(&etcd);
     fill(&shell);
     let original = BTreeMap::from(KEYS.map(|key| (key, get(&etcd, key))));
-    let copy = format!("copy-v2 --from {} / /timed/_locks", url(&etcd));
-    shell.says(&copy, 0, "hidden nodes");
+    let copy = copy_from(&etcd);
+    shell.ok(&copy);
     shell.says(&copy, 1, "add --overwrite");
-    shell.says(&format!("{copy} --overwrite"), 0, "hidden nodes");
+    shell.ok(&format!("{copy} --overwrite"));
 
     let snapshot = etcd.path("snapshot.db");
     assert_eq!(shell.run(&format!("snapshot save {snapshot}")).exit, 0);
@@ -115,5 +159,5 @@ fn a_cluster_with_etcd_3_5_gives_its_reason() {
     assert_eq!(refused.exit, 4);
     shell.says("get a", 4, "etcd 3.5");
     assert_eq!(shell.says("member list", 0, "using API version 3").lines().count(), 2);
-    shell.says(&format!("copy-v2 --from {}", url(&etcd)), 1, "Name one that still runs etcd");
+    shell.says(&copy_from(&etcd), 1, "Name one that still runs etcd");
 }
