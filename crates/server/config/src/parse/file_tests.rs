@@ -186,8 +186,10 @@ fn sections_can_be_merged_and_overridden() {
 
 #[test]
 fn etcds_file_only_settings_are_supported() {
-    let clients =
-        config("client-transport-security: {allowed-cn: [a], skip-client-san-verification: true}").security.clients;
+    let checks = "client-transport-security: {allowed-cn: [a], skip-client-san-verification: true}";
+    let clients = config(&format!("listen-client-urls: unix://a:1\nadvertise-client-urls: unix://a:1\n{checks}"))
+        .security
+        .clients;
     assert_eq!((clients.allowed_names, clients.checks_address), (vec!["a".to_owned()], false));
 }
 
@@ -557,7 +559,10 @@ fn spaces_that_gos_parser_does_not_need_may_be_missing() {
         ("name: it's [\nlog-outputs: [\nstderr, a.log]", "name: it's [\nlog-outputs: [stderr, a.log]"),
         ("name: |-\n  [\n  a\nlog-outputs: [\nstderr, a.log]", "name: \"[\\na\"\nlog-outputs: [stderr, a.log]"),
         ("peer-transport-security: {\nauto-tls: true\n}", "peer-transport-security: {auto-tls: true}"),
-        ("peer-transport-security:\n  allowed-cn: [\n  a,\nb#c]", "peer-transport-security:\n  allowed-cn: [a, b#c]"),
+        (
+            "listen-peer-urls: unix://a:1\npeer-transport-security:\n  allowed-cn: [\n  a,\nb#c]",
+            "listen-peer-urls: unix://a:1\npeer-transport-security:\n  allowed-cn: [a, b#c]",
+        ),
         ("name: \"a\\\"\nb\\\nc\"# x", "name: a\" bc"),
         ("name: 'a''\nb'", "name: a' b"),
     ] {

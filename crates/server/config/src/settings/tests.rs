@@ -275,7 +275,7 @@ fn values_that_are_probably_misread_cause_a_warning() {
     for line in [
         "--auto-compaction-retention=10000 --auto-compaction-mode=revision --host-whitelist=::1,localhost",
         "--auto-compaction-retention=8760h --log-outputs=stderr,journal.log --tls-min-version=",
-        "--peer-cert-allowed-cn=member --peer-trusted-ca-file=ca.pem",
+        "--peer-cert-allowed-cn=member --peer-trusted-ca-file=ca.pem --listen-peer-urls=unix://a:1",
     ] {
         assert_eq!(flagged(line), [""; 0], "{line}");
     }

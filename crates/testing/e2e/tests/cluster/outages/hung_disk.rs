@@ -11,7 +11,7 @@ use proto::v3electionpb::{LeaderRequest, LeaderResponse};
 use proto::v3lockpb::{LockRequest, LockResponse};
 use std::path::Path;
 use std::time::Instant;
-use testkit::{Cluster, ELECTIONS, Member, SlowDisk, grpc, http1, in_time, ours, until, v2};
+use testkit::{Cluster, ELECTIONS, Member, SlowDisk, command, grpc, http1, in_time, ours, until, v2};
 use tonic::Code;
 
 const INTERRUPTED: &str = "etcdserver: request timed out, this member makes no progress";

@@ -162,7 +162,7 @@ async fn a_new_host_revokes_an_earlier_one_of_its_name_and_is_removed_with_one_c
 
 #[tokio::test]
 async fn a_removal_with_etcdctl_names_the_command_that_revokes_the_host() {
-    let mut setup = Setup::start("revoke-advice", 3, "").await;
+    let setup = Setup::start("revoke-advice", 3, "").await;
     setup.cluster.make_leader(0).await;
 
     // A member refuses a removal until it has been connected for some seconds.

@@ -75,7 +75,7 @@ async fn a_snapshot_returns_twice_with_a_higher_revision_and_at_a_new_address() 
 }
 
 #[tokio::test]
-async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unknown() {
+async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted() {
     let mut setup = start("restore-refusal", 1).await;
     expect_archived(&setup).await;
     let wipe = |setup: &mut Setup| {
@@ -83,13 +83,15 @@ async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unk
         damage::wipe(&setup.cluster.members[0].data);
     };
     wipe(&mut setup);
+    let start = format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display());
     for advice in ["etcdutl cluster restore", "begin-anew"] {
-        setup.refused(&format!("{} --config-file hosts/m1/etcd.yaml", testkit::our_program().display()), advice).await;
+        setup.refused(&start, advice).await;
     }
 
     testkit::archiver::toggle_outage(&setup.path("backup"));
+    setup.refused(&start, "may have data of this cluster, and cannot be read").await;
+    setup.configure(0, "begin-anew: true\n");
     setup.start_all().await;
-    setup.cluster.members[0].logged("cannot check whether the archive has data").await;
     let finds = async || {
         setup
             .try_as("admin", "etcdctl doctor --production")
@@ -100,7 +102,6 @@ async fn no_empty_cluster_begins_beside_its_archive_unless_that_is_wanted_or_unk
     assert!(until("doctor reports the archiver", finds).await.contains("backup"));
     wipe(&mut setup);
     testkit::archiver::toggle_outage(&setup.path("backup"));
-    setup.configure(0, "begin-anew: true\n");
     setup.start_all().await;
     setup.refused("etcdctl doctor --production", "--begin-anew").await;
     let finds = async || setup.admin("etcdctl doctor || true").await.contains("lacks an earlier history").then_some(());

@@ -101,6 +101,20 @@ fn the_volume_is_refused_as_the_data_directory_wherever_it_is_mounted() {
 }
 
 #[test]
+fn a_configuration_file_does_not_hide_a_data_directory_that_has_data() {
+    let mut container = Container::new("overlooked-file");
+    container.add_data("old");
+    container.set_data_dir("old");
+    let file = container.path("etcd.yaml");
+    fs::write(&file, "name: first\n").unwrap();
+    container.0.members[0].arguments = vec!["--config-file".to_owned(), file.display().to_string()];
+
+    let refusal = container.refusal();
+    assert!(refusal.contains("set data-dir in that file"), "{refusal}");
+    assert_eq!(fs::read_dir(container.path("var/lib/etcd")).unwrap().count(), 0);
+}
+
+#[test]
 fn an_unreadable_volume_is_refused_with_its_owner() {
     let mut container = Container::new("overlooked-owner");
     container.add_data(BITNAMI);
