@@ -170,7 +170,7 @@ impl<'a> Layout<'a> {
                     .to_owned(),
             )),
             (false, _) => {
-                let continues = self.admin.is_none() && !Path::new(source).is_file();
+                let continues = self.admin.is_none() && !offline::is_snapshot(Path::new(source));
                 given.or(continues.then_some(source)).map(archive_location).transpose()
             }
         }
@@ -185,7 +185,7 @@ impl<'a> Layout<'a> {
         is_unencrypted: bool,
     ) -> Result<()> {
         let has_recipient = self.settings().is_some_and(|text| has_archive_arg(&text, "--recipient"));
-        let is_open = is_archive_new && Path::new(source).is_file() && !has_recipient;
+        let is_open = is_archive_new && offline::is_snapshot(Path::new(source)) && !has_recipient;
         Recipients::new(recipients.clone(), &[]).map_err(|error| Error::Argument(error.to_string()))?;
 
         let choices = usize::from(!recipients.is_empty()) + usize::from(is_unencrypted);
@@ -247,7 +247,7 @@ impl<'a> Layout<'a> {
             }
         }
 
-        let own = archive_location(source).ok().filter(|_| !Path::new(source).is_file());
+        let own = archive_location(source).ok().filter(|_| !offline::is_snapshot(Path::new(source)));
         if let Some((former, _)) = self.archive().zip(own).filter(|(former, own)| Path::new(former) != Path::new(own)) {
             warn(Warning::OtherArchive(former));
         }

@@ -28,7 +28,7 @@ use crate::{Disk, DiskFile, OpenMode, Root, check_path, parent};
 use background::Background;
 use changes::{KnownFiles, Sampled, directory_change};
 use directory::{At, not_synced};
-use mirror::{Editor, Mirrored};
+use mirror::{Editor, Mirrored, Names};
 use syncs::Syncs;
 
 pub use background::{BackgroundGuard, BackgroundJob, BackgroundWork};
@@ -164,15 +164,15 @@ impl OsDisk {
         OsDisk { mirrored: Some(Arc::new(Mirrored::new(mirror))), ..self }
     }
 
-    /// Repairs the mirror, and gives its list the present time. After an error, the mirror has no list.
+    /// Repairs the mirror, and gives its list and its links the present time. After an error, the mirror has no list.
     pub fn renew_mirror(&self) -> io::Result<()> {
-        self.mirror().map_or(Ok(()), |mut mirror| mirror.update(None).and_then(|()| mirror.renew()))
+        self.mirror().map_or(Ok(()), |mut mirror| mirror.update(None, Names::Renewed))
     }
 
-    /// Repeats an update of the mirror that has failed, as it does on a full disk.
-    pub fn retry_mirror(&self) {
-        if let Some(mut mirror) = self.mirror().filter(|mirror| !mirror.has_list()) {
-            let _ = mirror.update(None);
+    /// Adds what someone has deleted from the mirror, or what a full disk has prevented. Best effort.
+    pub fn repair_mirror(&self) {
+        if let Some(mut mirror) = self.mirror() {
+            let _ = mirror.update(None, Names::Kept);
         }
     }
 
@@ -258,7 +258,7 @@ impl OsDisk {
         let file = self.background.open(|| open_file(&at, mode, own_names)).map_err(self.with_path(path))?;
         // The file is new, or may have been replaced by a copy.
         if let Some(mut mirror) = mirror {
-            let _ = mirror.update(None);
+            let _ = mirror.update(None, Names::Kept);
         }
 
         let open = Arc::new(Sampled::new(file));
@@ -353,7 +353,7 @@ impl Disk for OsDisk {
         self.files.put(to, moved);
 
         if let Some(mut mirror) = mirror {
-            let _ = mirror.update(None);
+            let _ = mirror.update(None, Names::Kept);
         }
         Ok(())
     }
@@ -363,7 +363,7 @@ impl Disk for OsDisk {
         // The link goes first, because only a file without a name is freed in steps.
         let mut mirror = self.mirror_of(&[path]);
         if let Some(mirror) = &mut mirror {
-            let _ = mirror.update(Some(path));
+            let _ = mirror.update(Some(path), Names::Kept);
         }
 
         let _names = self.names.read();

@@ -1,12 +1,14 @@
 //! Read-only access to a backup file.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bolt::ReadAt;
+use store::View;
+use store::snapshot::WriteError;
 
 use crate::Error;
 
@@ -37,6 +39,16 @@ impl Backup {
         let mut hash = [0; HASH_BYTES as usize];
         file.read_exact_at(&mut hash, image_bytes).map_err(Error::file("read", path))?;
         Ok(Backup { file, image_bytes, hash: Some(hash) })
+    }
+
+    /// Writes a View as an image, to an empty file.
+    pub(crate) fn of_view(view: &View, mut file: File, path: &Path) -> Result<Backup, Error> {
+        let written = view.image()?.write(&mut |bytes| file.write_all(bytes));
+        written.map_err(|error| match error {
+            WriteError::Sink(source) => Error::file("write", path)(source),
+            WriteError::Fault(fault) => fault.into(),
+        })?;
+        Backup::new(file, path)
     }
 
     /// Whether the file ends with a hash.

@@ -1,6 +1,6 @@
 //! Finds a backup that was copied into the guard, the directory with the name of etcd's database.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use member::migration::{DATABASE, guard};
 
@@ -25,11 +25,12 @@ pub fn check_guard(dir: &Path) -> Result<(), Error> {
 
     if copy::has_replaced_mirror(dir) {
         return Err(Error::Refused(format!(
-            "{DATABASE} was replaced by a copy, which does not restore it. Move {} elsewhere. The member then starts \
-             with its current data, or you can give the copy to `etcdutl snapshot restore` (docs/guides/backup.md)",
+            "{DATABASE} has the files of an older copy, which does not restore it. Move {} elsewhere. The member then \
+             starts with its current data. To use a copy, give it to `etcdutl snapshot restore` (docs/guides/backup.md)",
             advice::argument(&dir.join(DATABASE))
         )));
     }
+    check_links(dir)?;
 
     let Some(path) = stray::entries(&dir.join(DATABASE)).find(|path| has_backup(path, DEPTH_MAX)) else {
         return Ok(());
@@ -40,6 +41,22 @@ pub fn check_guard(dir: &Path) -> Result<(), Error> {
          move {} elsewhere",
         path.file_name().unwrap_or_default().display(),
         path.display()
+    )))
+}
+
+/// Refuses a data directory whose segments were lost in a copy, while their links were not. A start would remove those.
+pub(crate) fn check_links(dir: &Path) -> Result<(), Error> {
+    let copy =
+        |(segment, link): &(PathBuf, PathBuf)| format!("cp {} {}", advice::argument(link), advice::argument(segment));
+    let commands: Vec<String> = copy::emptied_segments(dir).iter().map(copy).collect();
+    if commands.is_empty() {
+        return Ok(());
+    }
+
+    Err(Error::Refused(format!(
+        "files of the store are empty, because the program that copied them does not know hard links. {DATABASE} has \
+         their content: run `{}`",
+        commands.join(" && ")
     )))
 }
 

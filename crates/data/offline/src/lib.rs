@@ -42,7 +42,7 @@ pub mod stray;
 mod usage;
 
 pub use accept_loss::accept_loss;
-pub use copy::MIRROR;
+pub use copy::{MIRROR, image_of_copy, is_snapshot};
 pub use defrag::{Usage, defrag};
 pub use dropped::dropped;
 pub use dry_run::{DryRun, Space, dry_run};

@@ -5,14 +5,13 @@
 //! modified.
 
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::OsDisk;
 use member::boot::rollback;
 use member::{Fault, migration};
-use store::snapshot::{self, WriteError};
+use store::snapshot;
 use store::{Entry, EntryKind, Settings, Store, View};
 
 use crate::Error;
@@ -141,11 +140,5 @@ fn entry(entry: &raft::Entry) -> Entry {
 /// Writes a View as an image.
 fn write(view: &View, path: &PathBuf) -> Result<Arc<Backup>, Error> {
     let created = fs::OpenOptions::new().read(true).write(true).create_new(true).open(path);
-    let mut file = created.map_err(Error::file("open", path))?;
-    let written = view.image()?.write(&mut |bytes| file.write_all(bytes));
-    written.map_err(|error| match error {
-        WriteError::Sink(source) => Error::file("write", path)(source),
-        WriteError::Fault(fault) => fault.into(),
-    })?;
-    Backup::new(file, path).map(Arc::new)
+    Backup::of_view(view, created.map_err(Error::file("open", path))?, path).map(Arc::new)
 }

@@ -16,7 +16,7 @@ use super::rows::{KeyRange, Rows, contains};
 use super::select::{Point, Target};
 use super::versions::{Collector, Versions};
 use crate::catalog::Span;
-use crate::scratch::blocking;
+use crate::scratch::{self, blocking};
 use crate::{Credentials, Error, Location, Parent, Retain};
 
 /// Whether a key is wanted.
@@ -31,21 +31,26 @@ enum Kind {
 }
 
 impl Source {
-    /// Opens a location, or a snapshot file, whose hash is checked.
+    /// Opens a location, a copy of `member/snap/db`, or a snapshot file, whose hash is checked.
     pub fn open(text: &str, credentials: Credentials, options: Options) -> LocalBoxFuture<'_, Result<Source, Error>> {
         Box::pin(async move {
             let path = Path::new(text).to_owned();
             if !text.contains(':') && path.try_exists().is_ok_and(|exists| !exists) {
                 crate::check_mounted(&path)?;
                 return Err(Error::Unavailable(format!("there is no file or directory {text}")));
-            } else if !path.is_file() {
+            } else if !offline::is_snapshot(&path) {
                 return Ok(Source(Kind::Archive(
                     Archive::open(Location::open(text, credentials)?, options).await?.into(),
                 )));
             }
             (options.progress)("reading the snapshot".to_owned());
+            let temp_dir = options.temp_dir;
             let rows = blocking(move || {
-                let backup = Backup::new(File::open(&path).map_err(Error::file("open", &path))?, &path)?;
+                let backup = if path.is_file() {
+                    Backup::new(File::open(&path).map_err(Error::file("open", &path))?, &path)?
+                } else {
+                    offline::image_of_copy(&path, scratch::file(&temp_dir)?, &temp_dir)?
+                };
                 backup.check_hash(&path)?;
                 Rows::new(backup, None, None, &path)
             });

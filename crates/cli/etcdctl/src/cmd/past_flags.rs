@@ -49,7 +49,7 @@ pub fn revision_or_time(revision: &Flag, matches: &ArgMatches) -> Result<Option<
 
 /// Whether `--archive` names a snapshot file.
 pub fn is_file(matches: &ArgMatches) -> bool {
-    std::path::Path::new(&ARCHIVE.value(matches)).is_file()
+    offline::is_snapshot(std::path::Path::new(&ARCHIVE.value(matches)))
 }
 
 /// Opens `--archive`, if it is given.

@@ -4,8 +4,13 @@
 //! links, and disappears before them. So a program that reads the directory, and then finds every file that it has
 //! seen, has copied a list with all of its files.
 //!
+//! A program that copies the mirror back writes through any link of the same name. So a link's name begins with a time,
+//! and changes when the file has stopped growing, and at each renewal. A copy can then at worst cut off the end of the
+//! last file.
+//!
 //! Nothing here is synced, and no failure may fail an operation of the disk. A mirror that cannot be updated is emptied.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Write};
 
 use locks::{Mutex, MutexGuard};
@@ -29,7 +34,7 @@ pub struct Mirror {
     pub suffix: &'static str,
     /// A further file, which is linked along with them, but not listed.
     pub companion: &'static str,
-    /// The milliseconds since 1970, which name a list.
+    /// The milliseconds since 1970, which name lists and links.
     pub now_ms: fn() -> u64,
 }
 
@@ -38,10 +43,32 @@ impl Mirror {
     pub fn newest_list(names: &[String]) -> Option<(u64, &str)> {
         names.iter().filter_map(|name| Some((list_time(name)?, name.as_str()))).max()
     }
+
+    /// The newest link to each file among these names, by the name of the file. Later ones than `time` do not count.
+    pub fn links(names: &[String], time: u64) -> BTreeMap<&str, &str> {
+        let mut links: Vec<_> = names.iter().filter_map(|name| Some((split_link(name)?, name.as_str()))).collect();
+        links.sort_unstable();
+        links.into_iter().filter(|((made, _), _)| *made <= time).map(|((_, file), link)| (file, link)).collect()
+    }
+
+    /// Whether this is the name of a link to the companion.
+    pub fn is_companion(&self, name: &str) -> bool {
+        split_link(name).is_some_and(|(_, file)| file == file_name(self.companion))
+    }
+}
+
+fn parse_time(digits: &str) -> Option<u64> {
+    digits.parse::<i64>().ok()?.try_into().ok()
 }
 
 fn list_time(name: &str) -> Option<u64> {
-    name.strip_suffix(LIST_SUFFIX)?.parse::<i64>().ok()?.try_into().ok()
+    parse_time(name.strip_suffix(LIST_SUFFIX)?)
+}
+
+/// The time and the file in the name of a link.
+fn split_link(name: &str) -> Option<(u64, &str)> {
+    let (time, file) = name.split_once('_')?;
+    Some((parse_time(time)?, file))
 }
 
 fn file_name(path: &str) -> &str {
@@ -89,26 +116,29 @@ fn is_same(one: io::Result<Stat>, other: io::Result<Stat>) -> bool {
     matches!((one, other), (Ok(one), Ok(other)) if (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino))
 }
 
+/// What an update does with links that are still right.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Names {
+    Kept,
+    Renewed,
+}
+
 impl Editor<'_> {
     /// Whether the mirror has a link to the source's file at `path`.
     pub fn links_to(&self, path: &str) -> bool {
-        self.is_link(file_name(path), &self.source.join(file_name(path)))
-    }
-
-    /// Whether the last update has left a list.
-    pub fn has_list(&self) -> bool {
-        self.list.is_some()
+        let (present, name) = (self.dir.list().unwrap_or_default(), file_name(path));
+        Mirror::links(&present, u64::MAX).get(name).is_some_and(|link| self.is_link(link, &self.source.join(name)))
     }
 
     /// Makes the mirror match its source, as if the file at the path `without` were removed.
-    pub fn update(&mut self, without: Option<&str>) -> io::Result<()> {
+    pub fn update(&mut self, without: Option<&str>, names: Names) -> io::Result<()> {
         let is_wanted = |name: &String| name.ends_with(self.mirror.suffix) && without.map(file_name) != Some(name);
-        let names = match self.source.list() {
+        let files = match self.source.list() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            listed => listed.map(|names| names.into_iter().filter(is_wanted).collect()),
+            listed => listed.map(|files| files.into_iter().filter(is_wanted).collect()),
         };
 
-        names.and_then(|names| self.set(&names)).inspect_err(|_| self.clear())
+        files.and_then(|files| self.set(&files, names)).inspect_err(|_| self.clear())
     }
 
     /// Removes the list and the links, best effort.
@@ -117,37 +147,61 @@ impl Editor<'_> {
         if let Some(list) = self.list.take() {
             let _ = self.remove(&list);
         }
-        let _ = self.set(&[]);
-    }
-
-    /// Gives the list the present time.
-    pub fn renew(&mut self) -> io::Result<()> {
-        let Some(old) = self.list.clone() else { return Ok(()) };
-        let new = self.name_after(list_time(&old));
-
-        self.dir.join(&old).rename(&self.dir.join(&new)).inspect_err(|_| self.clear())?;
-        *self.list = Some(new);
-        Ok(())
+        let _ = self.set(&[], Names::Kept);
     }
 
     /// Links and lists exactly these files, which are sorted.
-    fn set(&mut self, names: &[String]) -> io::Result<()> {
-        let Mirror { suffix, companion, .. } = *self.mirror;
+    fn set(&mut self, files: &[String], names: Names) -> io::Result<()> {
         let present = self.dir.list()?;
+        let wanted = if files.is_empty() { BTreeSet::new() } else { self.add(files, names, &present)? };
+        *self.list = wanted.iter().find(|name| list_time(name).is_some()).cloned();
 
-        if names.is_empty() {
-            *self.list = None;
-            self.remove(file_name(companion))?;
-        } else {
-            names.iter().try_for_each(|name| self.link(name, &self.source.join(name)))?;
-            // It may not exist, or be on another file system.
-            let _ = self.link(file_name(companion), &self.companion);
-            *self.list = Some(self.write_list(names, Mirror::newest_list(&present))?);
+        let lists = present.iter().filter(|name| list_time(name).is_some());
+        let links = present.iter().filter(|name| name.ends_with(self.mirror.suffix) || self.mirror.is_companion(name));
+        let unfinished = present.iter().filter(|name| *name == NEW_LIST);
+        lists
+            .chain(links)
+            .chain(unfinished)
+            .filter(|name| !wanted.contains(*name))
+            .try_for_each(|name| self.remove(name))
+    }
+
+    /// Adds the links that are missing, and then their list. Returns the names of all that belongs in the mirror.
+    fn add(&self, files: &[String], names: Names, present: &[String]) -> io::Result<BTreeSet<String>> {
+        let newest = Mirror::newest_list(present);
+        let listed = newest.and_then(|(_, list)| self.read(list).ok()).unwrap_or_default();
+        let has_grown = listed.lines().next_back().filter(|last| Some(*last) != files.last().map(String::as_str));
+        let old = match (names, newest) {
+            (Names::Kept, Some((time, _))) => Mirror::links(present, time),
+            _ => BTreeMap::new(),
+        };
+        // The clock may have been set back.
+        let time = (self.mirror.now_ms)().max(newest.map_or(0, |(time, _)| time + 1));
+
+        let link = |name: &str, file: &At| match old.get(name) {
+            Some(link) if has_grown != Some(name) && self.is_link(link, file) => Ok((*link).to_owned()),
+            _ => self.link(format!("{time}_{name}"), file),
+        };
+        let links = files.iter().map(|name| link(name, &self.source.join(name)));
+        let mut wanted = links.collect::<io::Result<BTreeSet<String>>>()?;
+        // It may not exist, or be on another file system.
+        wanted.extend(link(file_name(self.mirror.companion), &self.companion));
+
+        // A list that is still right is not written again, because the disk may be full.
+        let text: String = files.iter().flat_map(|name| [name.as_str(), "\n"]).collect();
+        let are_links_new = wanted.iter().any(|link| split_link(link).is_some_and(|(made, _)| made == time));
+        let mut list = match newest.filter(|_| listed == text) {
+            Some((_, list)) => list.to_owned(),
+            None => self.write_list(&text)?,
+        };
+        if are_links_new || list == NEW_LIST {
+            let name = format!("{time}{LIST_SUFFIX}");
+            self.dir.join(&list).rename(&self.dir.join(&name))?;
+            list = name;
         }
 
-        let lists = present.iter().filter(|name| list_time(name).is_some() && self.list.as_ref() != Some(name));
-        let links = present.iter().filter(|name| name.ends_with(suffix) && names.binary_search(name).is_err());
-        lists.chain(links).map(String::as_str).chain([NEW_LIST]).try_for_each(|name| self.remove(name))
+        wanted.insert(list);
+        Ok(wanted)
     }
 
     fn is_link(&self, name: &str, file: &At) -> bool {
@@ -155,35 +209,19 @@ impl Editor<'_> {
         link.link().is_none() && is_same(link.stat(), file.stat())
     }
 
-    fn link(&self, name: &str, file: &At) -> io::Result<()> {
-        if self.is_link(name, file) {
-            return Ok(());
-        }
-
-        let link = self.dir.join(name);
+    fn link(&self, name: String, file: &At) -> io::Result<String> {
+        let link = self.dir.join(&name);
         link.remove_if_exists()?;
-        Ok(rustix::fs::linkat(file.fd(), file.name(), link.fd(), link.name(), AtFlags::SYMLINK_FOLLOW)?)
-    }
-
-    /// Returns the name of a list of these files. The newest one is kept if it is right, because the disk may be full.
-    fn write_list(&self, names: &[String], newest: Option<(u64, &str)>) -> io::Result<String> {
-        let text: String = names.iter().flat_map(|name| [name.as_str(), "\n"]).collect();
-        if let Some((_, name)) = newest
-            && self.read(name).is_ok_and(|found| found == text)
-        {
-            return Ok(name.to_owned());
-        }
-
-        let (new, name) = (self.dir.join(NEW_LIST), self.name_after(newest.map(|(time, _)| time)));
-        new.remove_if_exists()?;
-        new.open(OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?.write_all(text.as_bytes())?;
-        new.rename(&self.dir.join(&name))?;
+        rustix::fs::linkat(file.fd(), file.name(), link.fd(), link.name(), AtFlags::SYMLINK_FOLLOW)?;
         Ok(name)
     }
 
-    /// The name of a new list. The clock may have been set back.
-    fn name_after(&self, newest: Option<u64>) -> String {
-        format!("{}{LIST_SUFFIX}", (self.mirror.now_ms)().max(newest.map_or(0, |time| time + 1)))
+    /// Returns the preliminary name of the list.
+    fn write_list(&self, text: &str) -> io::Result<String> {
+        let new = self.dir.join(NEW_LIST);
+        new.remove_if_exists()?;
+        new.open(OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?.write_all(text.as_bytes())?;
+        Ok(NEW_LIST.to_owned())
     }
 
     fn read(&self, name: &str) -> io::Result<String> {
@@ -219,13 +257,20 @@ mod tests {
     fn the_links_follow_each_change() {
         let (scratch, disk) = fixture();
         disk.open("data/b.tmp", OpenMode::Create).unwrap();
-        assert_eq!(disk.list("links").unwrap(), ["10.list", "a.x", "note"]);
+        assert_eq!(disk.list("links").unwrap(), ["10.list", "10_a.x", "10_note"]);
 
         disk.rename("data/b.tmp", "data/b.x").unwrap();
         assert_eq!(fs::read_to_string(scratch.path().join("links/11.list")).unwrap(), "a.x\nb.x\n");
+        assert_eq!(disk.list("links").unwrap(), ["10_note", "11.list", "11_a.x", "11_b.x"]);
 
         disk.remove("data/a.x").unwrap();
-        assert_eq!(disk.list("links").unwrap(), ["12.list", "b.x", "note"]);
+        assert_eq!(disk.list("links").unwrap(), ["10_note", "11_b.x", "12.list"]);
+
+        disk.repair_mirror();
+        assert_eq!(disk.list("links").unwrap(), ["10_note", "11_b.x", "12.list"]);
+
+        disk.renew_mirror().unwrap();
+        assert_eq!(disk.list("links").unwrap(), ["13.list", "13_b.x", "13_note"]);
 
         disk.rename("data/b.x", "aside").unwrap();
         assert!(disk.list("links").unwrap().is_empty());
@@ -242,20 +287,20 @@ mod tests {
         fs::hard_link(scratch.path().join("data/a.x"), scratch.path().join("backup")).unwrap();
         disk.open("data/a.x", OpenMode::ReadWrite).unwrap();
         assert_ne!(inode("data/a.x"), first);
-        assert_eq!(inode("data/a.x"), inode("links/a.x"));
+        assert_eq!(inode("data/a.x"), inode("links/11_a.x"));
     }
 
     #[test]
-    fn a_mirror_that_cannot_be_updated_loses_its_list_until_a_retry() {
+    fn a_mirror_that_cannot_be_updated_loses_its_list_until_a_repair() {
         let (_scratch, disk) = fixture();
-        disk.create_dir("links/b.x").unwrap();
+        disk.create_dir("links/list.new").unwrap();
         disk.open("data/b.x", OpenMode::Create).unwrap();
-        assert_eq!(disk.list("links").unwrap(), ["b.x"]);
+        assert_eq!(disk.list("links").unwrap(), ["list.new"]);
         disk.renew_mirror().unwrap_err();
 
-        disk.remove_dir("links/b.x").unwrap();
-        disk.retry_mirror();
-        assert_eq!(disk.list("links").unwrap(), ["10.list", "a.x", "b.x", "note"]);
+        disk.remove_dir("links/list.new").unwrap();
+        disk.repair_mirror();
+        assert_eq!(disk.list("links").unwrap(), ["10.list", "10_a.x", "10_b.x", "10_note"]);
     }
 
     #[test]

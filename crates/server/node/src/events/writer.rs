@@ -23,6 +23,7 @@ const SURPLUS_LINES_MAX: usize = 5000;
 pub struct Writer {
     recorder: Arc<Recorder>,
     thread: Option<JoinHandle<()>>,
+    disk: OsDisk,
 }
 
 impl Writer {
@@ -30,14 +31,12 @@ impl Writer {
     /// date if its list is older than the last start.
     pub fn start(recorder: Arc<Recorder>, disk: &OsDisk) -> io::Result<Writer> {
         let path = disk.root().join(EVENTS);
-        // Only a file that exists can be linked. The thread reports an error.
-        let _ = file::append(&path, &[]);
         renew_mirror(disk);
 
-        let (shared, disk) = (recorder.clone(), disk.clone());
-        let run = move || drive(&shared, &path, &|| renew_mirror(&disk));
+        let (shared, mirrored) = (recorder.clone(), disk.clone());
+        let run = move || drive(&shared, &path, &|| mirrored.repair_mirror());
         let thread = thread::Builder::new().name("events".to_owned()).spawn(run)?;
-        Ok(Writer { recorder, thread: Some(thread) })
+        Ok(Writer { recorder, thread: Some(thread), disk: disk.clone() })
     }
 }
 
@@ -45,6 +44,8 @@ impl Drop for Writer {
     fn drop(&mut self) {
         if self.recorder.close() {
             drop(self.thread.take().map(JoinHandle::join));
+            // No copy that was made during this run has these names.
+            let _ = self.disk.renew_mirror();
         }
     }
 }
@@ -71,8 +72,8 @@ fn renew_mirror(disk: &OsDisk) {
     }
 }
 
-/// Calls `replaced` whenever a new file has taken the place of the old one.
-fn drive(recorder: &Recorder, path: &Path, replaced: &dyn Fn()) {
+/// Calls `created` whenever the file is a new one.
+fn drive(recorder: &Recorder, path: &Path, created: &dyn Fn()) {
     let contents = file::read(path);
     if contents.is_damaged {
         tracing::warn!("{} is damaged; `etcdctl events` will lack some earlier events", EVENTS);
@@ -104,8 +105,8 @@ fn drive(recorder: &Recorder, path: &Path, replaced: &dyn Fn()) {
             // Otherwise a stop that cannot be written would look like a crash.
             let _ = file::mark_incomplete(path);
         }
-        if saved.is_ok() && appends_to.is_none() {
-            replaced();
+        if saved.is_ok() && appends_to.unwrap_or(0) == 0 {
+            created();
         }
         is_failing = saved.is_err();
         lines = saved.ok().map(|()| appends_to.unwrap_or(0) + events.len());

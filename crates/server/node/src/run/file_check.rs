@@ -17,12 +17,12 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between log lines about a moved directory.
 const MOVED_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The interval between attempts to create links that are missing in `member/snap/db`.
-const MIRROR_INTERVAL: Duration = Duration::from_secs(1);
+const MIRROR_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Checks the files until the member stops. Returns the message of the failure, if there is one.
 pub fn run(disk: &OsDisk, stopping: &AtomicBool, stop: &Receiver<()>, mut after_check: impl FnMut()) -> Option<String> {
     let mut logged: Option<Instant> = None;
-    let mut retried = Instant::now();
+    let mut repaired = Instant::now();
     while stop.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let change = find(disk);
         if stopping.load(Ordering::Relaxed) {
@@ -38,9 +38,9 @@ pub fn run(disk: &OsDisk, stopping: &AtomicBool, stop: &Receiver<()>, mut after_
             None if logged.take().is_some() => tracing::warn!("the data of this member is at its original path again"),
             None => {}
         }
-        if retried.elapsed() >= MIRROR_INTERVAL {
-            retried = Instant::now();
-            disk.retry_mirror();
+        if repaired.elapsed() >= MIRROR_INTERVAL {
+            repaired = Instant::now();
+            disk.repair_mirror();
         }
         after_check();
     }

@@ -9,7 +9,8 @@ use testkit::{Cluster, until};
 const SWEEP: &str = "head -c 100000 /dev/zero | tr '\\0' x | etcdctl put large; etcdctl del large
     etcdctl compact --physical $(etcdctl get key -w fields | sed -n 's/\"Revision\" : //p'); etcdctl defrag";
 /// Succeeds if the member's `snap/db` has links to all of its segments, and to no others.
-const LINKED: &str = "diff <(cd m1/member/store; ls -i *.rev) <(cd m1/member/snap/db; ls -i *.rev)";
+const LINKED: &str =
+    "diff <(cd m1/member/store; ls -i *.rev) <(cd m1/member/snap/db; ls -i *.rev | sed 's/[0-9]*_//' | sort -k2)";
 
 async fn running(title: &str) -> (Cluster, Page) {
     let mut cluster = Cluster::plan(title, 1, &[]);
@@ -102,7 +103,7 @@ async fn an_incomplete_copy_is_refused() {
         ("rm *", "it has no data"),
         ("truncate -s -3 $last", "ends in the middle of a write, after revision 4"),
     ] {
-        let names = "first=$(ls *.rev | head -1); last=$(ls *.rev | tail -1)";
+        let names = "first=$(ls *.rev | sort -t_ -k2 | head -1); last=$(ls *.rev | sort -t_ -k2 | tail -1)";
         page.run(&format!("rm -rf copy; cp -a whole copy; cd copy; {names}; {change}")).await;
         expect_refusal(&page, "copy", cause).await;
     }
@@ -148,6 +149,9 @@ async fn the_links_follow_the_store() {
         page.run(LINKED).await;
     }
 
+    page.run("find m1/member/snap -type f -delete").await;
+    until("the links are back", async || page.try_run(LINKED).await.ok()).await;
+
     // An obstacle, such as a full disk, delays the links only while it lasts.
     page.run(&format!("mkdir m1/member/snap/db/list.new; {SWEEP}; rmdir m1/member/snap/db/list.new")).await;
     until("there is a list", async || page.try_run("ls m1/member/snap/db/*.list").await.ok()).await;
@@ -186,12 +190,75 @@ async fn a_member_does_not_ignore_a_copy_that_was_put_back() {
     assert!(refused(&mut cluster.members[0]).await.contains("but it contains copy"));
 
     page.run("rm -r m1/member/snap/db; cp -a copy m1/member/snap/db").await;
-    assert!(refused(&mut cluster.members[0]).await.contains("was replaced by a copy"));
+    assert!(refused(&mut cluster.members[0]).await.contains("has the files of an older copy"));
 
     page.run("rm -r m1/member; mkdir -p m1/member/snap; cp -a copy m1/member/snap/db").await;
     assert!(refused(&mut cluster.members[0]).await.contains("is a copy from another data directory"));
     page.run("mv m1/member unpacked").await;
     assert_eq!(restored(&mut cluster, &page, "unpacked").await, "first");
+}
+
+#[tokio::test]
+async fn a_copy_that_is_put_back_does_not_overwrite_the_store() {
+    let (mut cluster, page) = running("overwriting-copy").await;
+    let put_back =
+        "cksum m1/member/store/*.rev >before; cp -r copy/snap m1/member; cksum m1/member/store/*.rev | cmp before";
+
+    // The copied segment grows, and the member stops.
+    page.run("mkdir copy; cp -r m1/member/snap copy").await;
+    put(&page, "second").await;
+    cluster.members[0].terminate().await;
+    page.run(put_back).await;
+    assert!(refused(&mut cluster.members[0]).await.contains("has the files of an older copy"));
+    page.run("rm -r copy/snap m1/member/snap/db").await;
+    start(&mut cluster).await;
+
+    // The copied segment grows and is sealed, and the member crashes.
+    page.run("cp -r m1/member/snap copy").await;
+    put(&page, "third").await;
+    page.run(SWEEP).await;
+    cluster.members[0].crash();
+    page.run(put_back).await;
+    start(&mut cluster).await;
+    assert_eq!(page.run("etcdctl get key --print-value-only").await, "third\n");
+}
+
+#[tokio::test]
+async fn segments_that_a_copy_has_emptied_return_from_their_links() {
+    let (mut cluster, page) = running("emptied-segments").await;
+    page.run(SWEEP).await;
+    cluster.members[0].terminate().await;
+    page.run("for file in m1/member/store/*.rev; do rm $file; touch $file; done").await;
+
+    assert!(refused(&mut cluster.members[0]).await.contains("does not know hard links"));
+    let refusal = page.try_run("etcdutl snapshot restore m1 --data-dir other").await.expect_err("a refusal");
+    page.run(refusal.split('`').nth(1).expect("a command")).await;
+
+    start(&mut cluster).await;
+    assert_eq!(page.run("etcdctl get key --print-value-only").await, "first\n");
+}
+
+#[tokio::test]
+async fn a_copy_of_a_member_that_has_not_joined_is_refused() {
+    let mut cluster = Cluster::plan("early-copy", 3, &[]);
+    let page = Page::read(&cluster);
+    cluster.members[0].start();
+    until("there is a copy", async || page.try_run("ls m1/member/snap/db/*.list").await.ok()).await;
+    cluster.members[0].crash();
+
+    page.run("cp -a m1/member/snap/db copy").await;
+    expect_refusal(&page, "copy", "was still joining the cluster").await;
+}
+
+#[tokio::test]
+async fn a_copy_serves_wherever_a_snapshot_does() {
+    let (_cluster, page) = running("copy-as-snapshot").await;
+    page.run("cp -a m1/member/snap/db copy").await;
+
+    assert!(page.run("etcdctl history key --archive copy").await.contains("first"));
+    page.run("etcdutl cluster restore copy --output restored --yes m1=127.0.0.1").await;
+    page.run("grep -q first restored/m1/data/member/store/*.rev").await;
+    page.run("test -z \"$(grep archive-location: restored/m1/etcd.yaml | grep -v '^#')\"").await;
 }
 
 #[tokio::test]
