@@ -69,7 +69,8 @@ pub fn dry_run(dir: &Path, wal_dir: Option<&Path>, rules: Rules, report: &dyn Fn
     let full = full.map(|space| {
         format!("{} has too little free space: free some, or compact and defragment etcd", space.dir.display())
     });
-    let problems = source.check(rules).err().map(|fault| fault.to_string()).into_iter().chain(full).collect();
+    let checked = source.check(rules).and_then(|()| if is_running { Ok(()) } else { source.check_v2_copy(&disk) });
+    let problems = checked.err().map(|fault| fault.to_string()).into_iter().chain(full).collect();
     Ok(DryRun { source, is_running, space, problems })
 }
 

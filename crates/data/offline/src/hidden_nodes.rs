@@ -4,7 +4,7 @@ use std::path::Path;
 
 use member::migration::{self, HiddenNodes, WAL};
 
-use crate::location::open_for_etcd;
+use crate::location::{Location, open_for_etcd};
 use crate::{Error, has_etcd_log};
 
 /// Reads the files without a lock, because etcd is running. `wal_dir` is etcd's `--wal-dir`.
@@ -15,9 +15,13 @@ pub fn hidden_v2_nodes(dir: &Path, wal_dir: Option<&Path>) -> Result<HiddenNodes
     let disk = open_for_etcd(dir, wal_dir)?;
 
     let log = wal_dir.map_or_else(|| dir.join(WAL), Path::to_owned);
-    log.read_dir().map_err(Error::file("open", &log))?;
     if !has_etcd_log(&log) {
-        return Err(Error::Refused(format!("{} has no log of etcd", log.display())));
+        let remedy = match Location::of(dir) {
+            Location::Member(_) => "a Quorate member keeps hidden nodes as keys, which `etcdctl make-mirror` copies",
+            _ if dir.join("member").is_dir() => "if that etcd has --wal-dir, give it as --from-wal-dir",
+            _ => "give the directory that contains `member`",
+        };
+        return Err(Error::Refused(format!("{} has no log of etcd: {remedy}", log.display())));
     }
     Ok(migration::hidden_v2_nodes(&disk)?)
 }

@@ -119,7 +119,7 @@ fn inspect(config: &Config, disk: &OsDisk) -> Result<Option<Pending>, StartError
     let source = Source::read(disk, config.max_learners).map_err(refusal)?;
     let rules = Rules { discards_v2_keys: config.discard_v2_keys, forces_new_cluster: config.force_new_cluster };
     strict_import::check_members(config, &source.roster)?;
-    source.check(rules).map_err(refusal)?;
+    source.check(rules).and_then(|()| source.check_v2_copy(disk)).map_err(refusal)?;
     if !config.force_new_cluster {
         refuse_many_learners(config, source.roster.members())?;
     }

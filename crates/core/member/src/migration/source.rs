@@ -26,6 +26,8 @@ use store::{Settings, V2Store};
 
 /// The bytes that the revision log needs for a row besides its key and value.
 const ROW_OVERHEAD_BYTES: u64 = 20;
+/// How many nodes an error names.
+const NAMED_NODES_MAX: usize = 20;
 /// Cluster versions whose members exit at the entries that Quorate writes. A new cluster has 3.0 at first.
 const TOO_OLD: [&str; 4] = ["3.1.", "3.2.", "3.3.", "3.4."];
 
@@ -57,6 +59,8 @@ pub struct Source {
     pub v2_keys: usize,
     /// The file and offset of a torn tail of the log. The torn data was never acknowledged.
     pub torn: Option<(String, u64)>,
+    /// The paths of the hidden v2 nodes that have keys after all entries.
+    hidden: Vec<Vec<u8>>,
     pub(super) database: String,
     /// The term of the entry at `applied`.
     pub(super) term: Term,
@@ -127,6 +131,7 @@ impl Source {
             cluster_version,
             may_have_auth: stored.auth.is_enabled() || entries.iter().any(enables_auth),
             v2_keys: v2_store.keys.count(),
+            hidden: v2_store.hidden.iter().filter(|path| v2_store.keys.has_keys_at(path)).cloned().collect(),
             torn: outline.torn,
             database,
             term,
@@ -160,6 +165,35 @@ impl Source {
             return Err(Fault::Mismatch(v2_keys_refusal(self.v2_keys, url.map(String::as_str))));
         }
         Ok(())
+    }
+
+    /// Refuses to discard hidden v2 nodes that are missing from the copy of the others. Earlier builds of `copy-v2` did
+    /// not find them. Without a copy in this database, all nodes are unwanted or in another cluster.
+    ///
+    /// # Errors
+    /// The nodes and the remedy.
+    pub fn check_v2_copy(&self, disk: &dyn Disk) -> Result<(), Fault> {
+        if self.hidden.is_empty() || self.applied == Index(0) {
+            return Ok(());
+        }
+
+        let mut copied = BTreeSet::new();
+        Reader::open(&open(disk, &self.database)?)?.rows(|row| {
+            copied.extend(v2keys::Path::of_key(&row.key).map(|path| path.text().to_vec()));
+            Ok(())
+        })?;
+
+        let missing = self.hidden.iter().filter(|path| !copied.is_empty() && !copied.contains(*path));
+        let missing: Vec<String> = missing.map(|path| path.escape_ascii().to_string()).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(Fault::Mismatch(format!(
+            "the copy of the keys of API version 2 lacks {} of the hidden nodes, such as {}. Start etcd again, and repeat \
+             `etcdctl copy-v2` with --from-data-dir and --overwrite. If they are not needed, delete them in etcd",
+            missing.len(),
+            missing[..missing.len().min(NAMED_NODES_MAX)].join(", ")
+        )))
     }
 
     /// Reads and checks all keys. Returns the disk space that the revision log will need.

@@ -32,6 +32,12 @@ impl V2Keys {
         self.values.len()
     }
 
+    /// Whether there is a key at or below a path, as clients write it.
+    pub fn has_keys_at(&self, path: &[u8]) -> bool {
+        let path = [b"/1", path].concat();
+        self.values.contains_key(&path) || below(&self.values, &path, b"/").next().is_some()
+    }
+
     /// Sets a key, or a directory if there is no value. An `expiration` of 0 means none.
     pub(crate) fn set(&mut self, path: &[u8], value: Option<&[u8]>, expiration: i64) {
         match value {

@@ -38,9 +38,8 @@ impl Files {
     pub fn hidden_paths(&self, cluster_id: Option<u64>, raft_index: u64) -> Result<Vec<Path>> {
         let refusal =
             |why: String| Failure::new(Exit::Error, format!("--from-data-dir {} {why}", self.data_dir.display()));
-        let found = offline::hidden_v2_nodes(&self.data_dir, self.wal_dir.as_deref()).map_err(|error| {
-            refusal(format!("cannot be read: {error}. If that etcd has --wal-dir, give it as --from-wal-dir"))
-        })?;
+        let found = offline::hidden_v2_nodes(&self.data_dir, self.wal_dir.as_deref())
+            .map_err(|error| refusal(format!("cannot be read: {error}")))?;
 
         if Some(found.identity.cluster_id) != cluster_id {
             return Err(refusal("belongs to another cluster than the source".to_owned()));

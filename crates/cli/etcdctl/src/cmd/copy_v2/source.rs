@@ -99,8 +99,8 @@ pub async fn read(source: &mut Cluster, paths: &[Path], files: Option<&Files>) -
                 // A snapshot has U+FFFD in place of other bytes, and so does not tell the real name.
                 if std::str::from_utf8(path.text()).is_ok() && is_lossy(path.text()) {
                     let text = format!(
-                        "the name of the hidden node {} is not UTF-8. Add --skip-hidden, and give the real paths of \
-                         all hidden nodes",
+                        "the name of the hidden node {} is not UTF-8. Delete or rename it, and wait for etcd's next \
+                         snapshot. Or add --skip-hidden, and give the real paths of all hidden nodes",
                         name(path)
                     );
                     return Err(Failure::new(Exit::Error, text));

@@ -2,6 +2,7 @@
 
 use crate::import::{expect_etcdutl, files, refused};
 use testkit::load::Load;
+use testkit::manual::Page;
 use testkit::{Cluster, until, v2};
 
 /// A member of etcd with three v2 keys, and a member of Quorate that is not started. With a `snapshot`, etcd's log no
@@ -64,4 +65,30 @@ async fn in_the_log() {
 #[tokio::test]
 async fn in_a_snapshot() {
     import_and_join("v2-keys-snapshot", true).await;
+}
+
+#[tokio::test]
+async fn hidden_nodes_that_a_copy_has_missed_are_not_discarded() {
+    let mut cluster = with_keys("v2-keys-hidden", false).await;
+    let (page, data) = (Page::read(&cluster), cluster.members[0].data.display().to_string());
+    let copy = format!("etcdctl --endpoints {0} copy-v2 --overwrite --from {0}", cluster.members[0].client_url());
+    v2::succeed(cluster.members[0].client_port, "PUT /a value=text").await;
+    page.run(&format!("{copy} --skip-hidden")).await;
+
+    let member = &mut cluster.members[0];
+    member.terminate().await;
+    let missed = "lacks 1 of the hidden nodes, such as /dir/_hidden.";
+    expect_etcdutl(member, &["import", "--dry-run", "--discard-v2-keys"], 1, missed);
+    let etcd = std::mem::replace(&mut member.program, testkit::our_program());
+    member.environment.push(("ETCD_DISCARD_V2_KEYS".to_owned(), "true".to_owned()));
+    assert!(refused(member).await.contains(missed));
+
+    member.program = etcd;
+    cluster.start_first(1).await;
+    page.run(&format!("{copy} --from-data-dir {data}")).await;
+    cluster.members[0].terminate().await;
+    cluster.members[0].program = testkit::our_program();
+    cluster.start_first(1).await;
+    let port = cluster.members[0].client_port;
+    until("it is served", async || v2::ask(port, "GET /dir/_hidden").await.status.is_success().then_some(())).await;
 }
