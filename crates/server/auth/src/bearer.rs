@@ -29,18 +29,19 @@ impl Bearer {
 
     /// Whether the user's password may have changed since the login.
     ///
-    /// Without a stamp, any change of users or roles counts, but only for administration. It must not end the renewals of
-    /// a client that has logged in at a member of etcd.
+    /// Without a stamp, any change of users or roles counts. The permissions of other users than administrators already
+    /// end with that. It must not end the sessions of a client that has logged in at a member of etcd, so such a token
+    /// can still grant and renew leases.
     pub fn is_outdated(&self, auth: &Auth, operation: Operation<'_>) -> bool {
         let user = || auth.user(&self.caller.user);
         match (self.stamp, operation) {
             (_, Operation::Open) => false,
             (Some(own), _) => user().is_none_or(|user| stamp(&user.password) != own),
-            (None, Operation::Admin | Operation::GetUser(_) | Operation::GetRole(_)) => {
+            (None, Operation::Authenticated | Operation::RenewLease(_)) => false,
+            (None, _) => {
                 let is_admin = user().is_some_and(|user| user.roles.iter().any(|role| role == ROOT));
                 is_admin && self.caller.revision < auth.revision()
             }
-            (None, _) => false,
         }
     }
 }

@@ -173,7 +173,7 @@ impl Access<'_> {
             return Err(Refusal::PermissionDenied);
         }
         // A lease without keys needs no permission, but it does need a user.
-        if matches!(operation, Operation::WriteLease(_) | Operation::ReadLease(_)) {
+        if matches!(operation, Operation::WriteLease(_) | Operation::RenewLease(_) | Operation::ReadLease(_)) {
             view.may(&caller, Operation::Authenticated)?;
         }
         if matches!(operation, Operation::ListLeases) && view.lease_count() > net::ELEMENTS_INLINE_MAX {

@@ -36,8 +36,10 @@ pub enum Operation<'a> {
     DeleteRange(&'a DeleteRangeRequest),
     /// Reads the keys of all compares, and performs the operations of both branches, at every depth.
     Txn(&'a TxnRequest),
-    /// Revoking or renewing writes all keys of the lease. Without keys, not even a caller is needed.
+    /// Revoking writes all keys of the lease. Without keys, not even a caller is needed.
     WriteLease(LeaseId),
+    /// Needs the same as revoking.
+    RenewLease(LeaseId),
     /// Reads all keys of the lease. Without keys, not even a caller is needed.
     ReadLease(LeaseId),
     /// Needs a caller, and reads the keys of all leases.
@@ -91,7 +93,7 @@ impl Check<'_> {
             Operation::Put(request) => self.put(request),
             Operation::DeleteRange(request) => self.delete_range(request),
             Operation::Txn(request) => self.txn(request),
-            Operation::WriteLease(id) => self.attached(Access::Write, self.leases.get(id)),
+            Operation::WriteLease(id) | Operation::RenewLease(id) => self.attached(Access::Write, self.leases.get(id)),
             Operation::ReadLease(id) => self.attached(Access::Read, self.leases.get(id)),
             Operation::ListLeases => {
                 self.authenticated()?;

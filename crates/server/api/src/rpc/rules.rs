@@ -93,7 +93,7 @@ pub(super) fn watch(request: &pb::WatchRequest) -> Need<'_> {
 
 /// The leader does not check a forwarded renewal, so this member must know all keys of the lease.
 pub(super) fn keep_alive(request: &pb::LeaseKeepAliveRequest) -> Need<'_> {
-    Need::new(Operation::WriteLease(request.id), Prompt)
+    Need::new(Operation::RenewLease(request.id), Prompt)
 }
 
 pub(super) fn revoke<'r>(request: &'r pb::LeaseRevokeRequest, _: &Settings) -> Result<Need<'r>, Status> {

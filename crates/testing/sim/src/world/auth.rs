@@ -77,7 +77,7 @@ impl World {
                 Operation::Read { key, range_end: b"" }
             }
             LocalRequest::Read(key, range_end) => Operation::Read { key, range_end },
-            LocalRequest::Renew(lease) => Operation::WriteLease(*lease),
+            LocalRequest::Renew(lease) => Operation::RenewLease(*lease),
             LocalRequest::LeaseKeys(lease) => Operation::ReadLease(*lease),
             LocalRequest::ListLeases => Operation::ListLeases,
             LocalRequest::Maintenance => Operation::Admin,

@@ -150,7 +150,7 @@ pub(super) fn operation(out: &mut Details, operation: Operation<'_>) {
         }
         Operation::DeleteRange(delete) => out.key("delete", &delete.key, &delete.range_end, None),
         Operation::Txn(request) => txn(out, request, None, Reads::Listed),
-        Operation::WriteLease(id) | Operation::ReadLease(id) => lease(out, id),
+        Operation::WriteLease(id) | Operation::RenewLease(id) | Operation::ReadLease(id) => lease(out, id),
         Operation::GetUser(name) => out.text("target_user", name),
         Operation::GetRole(name) => out.text("role", name),
         Operation::Open | Operation::Authenticated | Operation::Admin | Operation::ListLeases => {}

@@ -165,9 +165,7 @@ async fn a_watch_stream_outlasts_its_local_token() {
 
     etcdctl.change_password("root");
     etcdctl.succeed("--user=root:new put k 2");
-    assert_eq!(in_time("the event", stream.recv()).await.unwrap().unwrap().events.len(), 1);
-    stream.create(super::watch("third")).await;
-    assert!(in_time("the refusal", stream.recv()).await.unwrap().unwrap().canceled);
+    assert!(in_time("the end", stream.recv()).await.unwrap_err().to_string().contains("the password has changed"));
 }
 
 #[tokio::test]

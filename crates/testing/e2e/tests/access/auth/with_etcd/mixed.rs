@@ -65,11 +65,14 @@ async fn jwts_come_from_either_side() {
         fixture.expect_access(alice.token(), "alice/key", Ok(())).await;
         fixture.log_in(changer, "root").await.add_user(&format!("user{changer}")).await;
         fixture.expect_access(alice.token(), "alice/key", Err(OldRevision)).await;
-        fixture.with_token(0, alice.token()).grant_lease(600).await;
+        let lease = fixture.with_token(0, alice.token()).grant_lease(600).await;
 
         let root = fixture.log_in(issuer, "root").await;
         root.set_password("root", &password("root")).await;
         assert_eq!(fixture.with_token(0, root.token()).state().await, Err(OldRevision));
+        let revoke = proto::etcdserverpb::LeaseRevokeRequest { id: lease };
+        let revoked = fixture.with_token(0, root.token()).call::<()>(proto::methods::path::LEASE_REVOKE, revoke).await;
+        assert_eq!(revoked, Err(OldRevision));
     }
     fixture.common_state().await;
     fixture.finish().await;
