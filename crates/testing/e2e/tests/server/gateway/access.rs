@@ -59,7 +59,12 @@ async fn answers_name_the_origin(program: PathBuf) {
 async fn another_site_uses_the_api_only_if_that_is_allowed() {
     for (cors, status) in [("--enable-v2", 403), ("--cors=", 403), ("--cors=http://b:80", 403), ("--cors=*", 200)] {
         let member = Single::start_as(testkit::our_program(), &[cors, "--enable-v2"]).await;
-        for (method, path) in [("POST", "/v3/kv/put"), ("POST", "/v3beta/kv/put"), ("GET", "/v2/keys/")] {
+        for (method, path) in [
+            ("POST", "/v3/kv/put"),
+            ("POST", "/v3beta/kv/put"),
+            ("GET", "/v2/keys/"),
+            ("OPTIONS", "/etcdserverpb.KV/Put"),
+        ] {
             let foreign = request(method, path, &[("origin", "http://a")], r#"{"key":"YQ=="}"#);
             assert_eq!(ask(member.client_port, foreign).await.status, status, "{cors} {path}");
         }

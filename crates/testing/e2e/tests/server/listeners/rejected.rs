@@ -76,6 +76,7 @@ async fn a_start_with_certificates_logs_etcds_messages() {
     member.arguments.extend([flags("", &pair), flags("peer-", &pair)].concat());
     member.flags(&["--trusted-ca-file", &trusted, "--peer-trusted-ca-file", &trusted]);
     member.flags(&["--listen-client-urls", &format!("http://127.0.0.1:{port},https://127.0.0.1:{port}")]);
+    member.flags(&["--listen-peer-urls", &format!("{},https://127.0.0.1:0", member.peer_url())]);
     cluster.start_all();
     cluster.leader().await;
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
