@@ -64,6 +64,11 @@ impl Timeline {
         self.link(other) >= Link::Included
     }
 
+    /// Whether it continues `other`, or will once that is known to have ended. A twin can pass it without its writes.
+    pub fn has_writes_of(&self, other: &Timeline) -> bool {
+        self.continues(other) || (self.passes(other) && other.leads_to(self.lineage().as_ref()))
+    }
+
     /// Whether a cluster with this lineage provably has all writes of this timeline.
     pub fn leads_to(&self, lineage: Option<&Lineage>) -> bool {
         self.lineage().zip(lineage).is_some_and(|(own, later)| later.continues(&own, self.last_revision()))

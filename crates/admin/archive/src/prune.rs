@@ -94,7 +94,7 @@ impl Plan {
             let is_last = members(head).iter().any(|it| (newest..=now).contains(&it.active()));
             chosen.contains(&head.id) && is_expired && !is_last && !highest.iter().flatten().any(|it| head.includes(it))
         };
-        let is_abandoned = |head: &Timeline| all.iter().filter(|later| later.passes(head)).all(|it| is_left(it));
+        let is_abandoned = |head: &Timeline| all.iter().filter(|later| later.has_writes_of(head)).all(|it| is_left(it));
 
         let mut expiry = Expiry::new(&catalog, None, &age, &|_| Kinship::Linked);
         let mut heads = all.clone();
@@ -170,7 +170,7 @@ fn choose(catalog: &Catalog, id: Option<&str>, sets_period: bool) -> Result<Vec<
     let named = id.map(|id| catalog.named(id)).transpose()?;
     let heads = catalog.heads();
     let is_named = |head: &Timeline| named.as_ref().is_none_or(|named| named.contains(&head.id));
-    let chosen = heads.iter().filter(|head| heads.iter().any(|later| is_named(later) && later.passes(head)));
+    let chosen = heads.iter().filter(|head| heads.iter().any(|later| is_named(later) && later.has_writes_of(head)));
     let chosen: Vec<TimelineId> = chosen.map(|head| head.id.clone()).collect();
 
     // Clusters can have equal ids. One period must not replace those of several owners.
@@ -189,7 +189,7 @@ fn choose(catalog: &Catalog, id: Option<&str>, sets_period: bool) -> Result<Vec<
 /// The number of histories that these heads form.
 fn ends(catalog: &Catalog, heads: &[TimelineId]) -> usize {
     let all = || heads.iter().map(|id| &catalog.timelines[id]);
-    all().filter(|head| !all().any(|later| later.id != head.id && later.passes(head))).count()
+    all().filter(|head| !all().any(|later| later.id != head.id && later.has_writes_of(head))).count()
 }
 
 /// The retention that applies to all states of each timeline.

@@ -51,6 +51,9 @@ pub async fn run(location: &str, matches: &ArgMatches, format: Format) -> Result
         let titles = vec!["last written", "revision", "retention", "to remove", "cluster", "timeline"];
         let table = listing(format, Table { titles, rows: plan.histories.iter().map(row).collect() }, Names::Last);
         out::write((table + if objects == 0 { "Nothing has expired.\n" } else { "" }).as_bytes())?;
+        if let Some(retain) = retain.filter(|_| shortens) {
+            out::line(&format!("This shortens the retention of the present states to {retain} for good."))?;
+        }
     } else {
         out::line(
             &json!({ "histories": plan.histories.iter().map(object).collect::<Value>(), "objects": objects })
@@ -61,12 +64,7 @@ pub async fn run(location: &str, matches: &ArgMatches, format: Format) -> Result
         return Ok(());
     }
 
-    let removal = format!("Remove {}", count(objects, "object"));
-    let question = match retain.filter(|_| shortens) {
-        Some(retain) if objects == 0 => format!("Keep these states for only {retain} from now on?"),
-        Some(retain) => format!("{removal}, and keep the other states for only {retain} from now on?"),
-        None => format!("{removal}?"),
-    };
+    let question = if shortens { "Continue?".to_owned() } else { format!("Remove {}?", count(objects, "object")) };
     ask(matches, is_text.then_some(&format!("{question} This cannot be undone.")))?;
 
     let _progress = Progress::new("removing objects");

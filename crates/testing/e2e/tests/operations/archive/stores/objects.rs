@@ -3,6 +3,7 @@
 use super::mock::{Mock, Quirk};
 use crate::archive::retention::{SHORT, put_in_snapshot};
 use crate::archive::support::*;
+use testkit::archiver::Archiver;
 use testkit::{Cluster, our_program, until};
 
 /// A bucket with a timeline of at least three snapshots, up to revision 3.
@@ -14,6 +15,12 @@ async fn filled(scheme: &str) -> (Cluster, Mock, Archive) {
     }
     archiver.stop().await;
     (cluster, mock, archive)
+}
+
+/// Shortens the retention, and starts an archiver. It removes what `prune` has left, which fails at a locked object.
+async fn expire(archive: &Archive, cluster: &Cluster) -> Archiver {
+    archive.etcdutl("prune --yes --retain 300ms").await;
+    archive.start(&endpoints(cluster), SHORT).await
 }
 
 async fn expect_removed(mock: &Mock, keys: &[String]) {
@@ -34,7 +41,7 @@ async fn objects_expire_without_bulk_delete() {
         mock.state().quirk = Quirk::LacksBulkDelete;
 
         let old = mock.keys("");
-        let _archiver = archive.start(&endpoints(&cluster), SHORT).await;
+        let _archiver = expire(&archive, &cluster).await;
         expect_removed(&mock, &old).await;
     }
 }
@@ -47,7 +54,7 @@ async fn a_locked_snapshot_stops_neither_a_restore_nor_the_expiry_of_others() {
     archive.expect("", &cluster.client(), 3).await;
 
     mock.state().locked = manifests.first().cloned();
-    let _archiver = archive.start(&endpoints(&cluster), SHORT).await;
+    let _archiver = expire(&archive, &cluster).await;
     expect_removed(&mock, &parts[1..]).await;
     assert_eq!(mock.count(&parts[0]), 1);
 }
@@ -70,7 +77,7 @@ async fn a_timeline_whose_removal_is_in_progress_is_no_problem() {
     let (parts, chunk) = (mock.keys("-part-"), mock.keys("-changes-").pop());
     mock.state().locked = chunk;
 
-    let _archiver = archive.start(&endpoints(&cluster), SHORT).await;
+    let _archiver = expire(&archive, &cluster).await;
     expect_removed(&mock, &parts).await;
     archive.verify().await;
 }
