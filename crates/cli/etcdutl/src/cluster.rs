@@ -182,11 +182,16 @@ fn init(matches: &ArgMatches) -> Result<()> {
 
 /// Creates a file with a new key of age, and returns the public key.
 fn write_identity(file: &Path, output: &Path, choices: &Choices) -> Result<String> {
+    let absolute = std::path::absolute(file)?;
     if choices.archive.is_none() {
         return Err(Failure::arguments("--new-identity needs --archive"));
-    } else if std::path::absolute(file)?.starts_with(std::path::absolute(output)?) {
+    } else if absolute.starts_with(std::path::absolute(output)?) {
         return Err(Failure::arguments(
             "the key must outlast a loss of the folders; give --new-identity a file outside --output",
+        ));
+    } else if choices.archive.as_ref().is_some_and(|archive| absolute.starts_with(archive)) {
+        return Err(Failure::arguments(
+            "whoever reads the archive would have its key; give --new-identity a file outside --archive",
         ));
     }
 

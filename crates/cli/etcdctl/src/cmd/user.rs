@@ -106,6 +106,15 @@ pub async fn change_password(matches: &ArgMatches) -> Result<()> {
     password::warn_about(&password);
     let session = Session::open(matches).await?;
     let response = session.client.user_change_password(&user, &password).await?;
+
+    // As in etcd, the member accepts the request and ignores the password. Only a login shows that.
+    if session.client.authenticate(&user, &password).await.is_err_and(|error| error.is_user_without_password()) {
+        let text = format!(
+            "the user {} was added without a password, and cannot get one. Add another user with the same roles",
+            syntax::shell_word(&user)
+        );
+        return Err(Failure::new(Exit::Error, text));
+    }
     session.style.show(&Answer::AuthChange(AuthChange::PasswordChanged, response.header))
 }
 

@@ -197,7 +197,7 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
     let age = point.time.map(|time| format!(" It is {} old.", duration(Time::now().since(time).as_secs_f64())));
     let members: Vec<String> =
         layout.hosts.iter().map(|host| format!("{} at {}", host.name, host.client_url())).collect();
-    let authorities = match admin {
+    let authorities = match admin.filter(|_| !layout.is_rehearsal) {
         Some(admin) => {
             format!("those of {}, so applications keep their certificates", admin.path().display())
         }

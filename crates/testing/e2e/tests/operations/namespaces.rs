@@ -155,7 +155,7 @@ async fn owners_return_first_and_the_namespace_last(program: PathBuf) {
     assert!(registry.values(0).await.iter().all(|(path, value)| old[path] == *value));
 
     registry.restore("--yes").await.expect(1, &["shop exists", &format!("--rev {good}")]);
-    registry.restore(&format!("--rev {good} --yes")).await.expect(0, &["Nothing to restore"]);
+    registry.restore(&format!("--rev {good} --yes")).await.expect(1, &["Nothing to restore"]);
 }
 
 #[tokio::test]
@@ -275,7 +275,7 @@ async fn an_existing_namespace_keeps_its_newer_objects() {
     }
     let mut expected = registry.values(0).await;
 
-    let report = registry.restore(&format!("--rev {good} --yes -w json")).await.json();
+    let report = registry.restore(&format!("--rev {good} --yes -w json")).await.json_of(1);
     assert_eq!(report["changes"], json!([{"object": "deployments/changed", "change": "changed"}]));
     assert_eq!(report["kept"], json!(["secrets/new"]));
     assert_eq!(
@@ -328,7 +328,7 @@ async fn an_object_under_a_retired_encryption_key_returns_only_on_request() {
     }
     registry.put("secrets/shop/rotated", encrypted("new")).await;
 
-    let report = registry.restore(&format!("--rev {good} --yes -w json")).await.json();
+    let report = registry.restore(&format!("--rev {good} --yes -w json")).await.json_of(1);
     assert_eq!(objects(&report, "changes"), ["secrets/recent"]);
     assert_eq!(
         objects(&report, "not_restored"),

@@ -80,7 +80,7 @@ async fn a_certificate_names_the_user_and_no_other_site_can_use_it() {
     enable_auth(member).await;
     let browser = [MARKER, ("sec-fetch-site", "same-origin")];
     for path in [PUT, "/console/api/v3/kv/range", "/console/api/v3/inspect/survey", "/console/api/decode"] {
-        let answer = ask("POST", path, &browser, if path.contains("/kv/") { OWN } else { "{}" }).await;
+        let answer = ask("POST", path, &browser, if path.ends_with("/survey") { "{}" } else { OWN }).await;
         assert!(answer.text().contains("user name is empty"), "a proxy can send this to {path}: {answer:?}");
     }
 

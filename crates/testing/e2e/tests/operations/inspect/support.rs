@@ -23,7 +23,13 @@ impl Ran {
     /// The output of a command that must have succeeded.
     #[track_caller]
     pub fn json(&self) -> Value {
-        serde_json::from_str(&self.expect(0, &[]).stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+        self.json_of(0)
+    }
+
+    /// The output of a command that must have this exit code.
+    #[track_caller]
+    pub fn json_of(&self, code: i32) -> Value {
+        serde_json::from_str(&self.expect(code, &[]).stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
     /// Asserts the exit code, and that the output has these texts.

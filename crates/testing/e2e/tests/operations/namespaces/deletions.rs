@@ -45,7 +45,7 @@ async fn workloads_that_were_deleted_first_are_named_from_every_source() {
         assert_eq!(report["earlier_revision"], whole, "{flags}");
     }
     let named = format!("  deployments/web: --rev {}\n", whole + 1);
-    registry.restore("--yes").await.expect(0, &[&named, &format!("--rev {whole} has 2 of them")]);
+    registry.restore("--yes").await.expect(1, &[&named, &format!("--rev {whole} has 2 of them")]);
     registry.restore(&format!("--rev {whole} --yes")).await.expect(0, &["Restored 3 objects"]);
     assert_eq!(registry.values(0).await, registry.values(whole).await);
 }

@@ -95,7 +95,7 @@ async fn a_second_list_keeps_the_encryption_and_leaves_the_retention_to_the_oper
 
 #[tokio::test]
 async fn a_directory_that_the_members_do_not_share_is_a_finding() {
-    let mut setup = super::archiver::start("settings-local", 2).await;
+    let mut setup = super::archiver::start("settings-local", 3).await;
     setup.expect_no_finding().await;
 
     setup.admin("sed -i 's,^archive-location: .*backup,&2,' hosts/m2/etcd.yaml").await;

@@ -36,6 +36,12 @@ pub(super) async fn expect_archived(setup: &Setup) -> Pid {
     let revision = setup.cluster.members[leader].client().kv().put("key", "value").await.expect("a put");
     until("the archive exists", async || setup.page.try_run("etcdutl archive list backup").await.ok()).await;
     stored(&setup.page, "backup", revision).await;
+
+    // Users and roles arrive with the next snapshot.
+    let preview = "etcdutl cluster restore backup --output unused --dry-run unused=127.0.0.9 2>&1 || true";
+    let has_users = async || (!setup.page.run(preview).await.contains("and have changed since")).then_some(());
+    until("the archive has the users", has_users).await;
+
     let [pid] = archivers(setup)[..] else { panic!("not one archiver: {:?}", archivers(setup)) };
     pid
 }

@@ -45,6 +45,7 @@ async fn a_user_without_a_password_is_replaced_but_gets_none() {
     let setup = Setup::start("existing-no-password", 1, "").await;
     setup.admin("etcdutl cluster add-client app --prefix /app/; mv cluster/app old").await;
     setup.refused("etcdutl cluster add-client app --replace --gateway", "cannot have a password").await;
+    setup.refused("echo secret | etcdctl user passwd app --interactive=false", "cannot get one").await;
     setup.expect_access("../old").await;
 
     setup.admin("etcdutl cluster add-client app --replace").await;

@@ -58,6 +58,8 @@ async fn git_stages_no_key() {
         etcdutl cluster add-client app --prefix /app/ --output tree/app
         etcdctl snapshot save backup.db; etcdutl cluster restore backup.db --output tree/restored --yes";
     setup.admin(commands).await;
+    let beside = "etcdutl cluster init --output beside --archive backup --new-identity backup/key m1=127.0.0.1";
+    setup.refused(beside, "outside --archive").await;
 
     assert_eq!(setup.page.run("git -C tree add .; git -C tree ls-files").await, ".gitignore\nnotes\n");
 
