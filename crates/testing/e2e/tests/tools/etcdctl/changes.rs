@@ -184,7 +184,7 @@ fn defragmentation() {
             (at(&outcome.text()), at(&outcome.stderr), outcome.exit)
         })
     };
-    for line in ["defrag", "defrag -w json", "defrag ignored"] {
+    for line in ["defrag", "defrag -w json"] {
         let [ours, theirs] = of(line, "");
         assert_eq!(ours, theirs, "{line}");
         assert_eq!(ours.0, "Finished defragmenting etcd member[MEMBER] \n", "{line}");

@@ -14,7 +14,7 @@ use crate::support::{Etcd, closed_port};
 const LINES: &str = "\
 ls|-o json ls|-o extended ls|get /|set /d/a one|set d/b -1 --ttl 1000|set /d/input|get /d/input|get -q /d/a
 get /none|get /d|-o json get /d/b|-o extended get /d/b|-o json set /d/a <é&>|-o extended set /d/a x+y%20
--o none get /d/a|-o json get /none|set /d/a two --swap-with-value wrong|set /d/a two --swap-with-value x+y%20
+-o json get /none|set /d/a two --swap-with-value wrong|set /d/a two --swap-with-value x+y%20
 set /d/a x --swap-with-index 99999|set /d x|set /d/a/below x|set / x|set -- /d/-dash -x|set /d/?#% odd
 get //d/./?#%|mk /d/a x|mk /d/c new|-o json mk --ttl 1000 /d/e x|mk --in-order /queue x
 -o extended mk --in-order /queue y|update /none x|update /d/c newer|-o json update /d/c x --ttl 1000|mkdir /d
@@ -67,6 +67,14 @@ fn both_programs_agree_on_both_servers() {
         let different: Vec<_> = found.iter().zip(&expected).filter(|(found, expected)| found != expected).collect();
         assert!(different.is_empty(), "{etcdctl:?} against {server:?}: {different:#?}");
     }
+}
+
+#[test]
+fn an_unknown_format_is_refused_before_the_write() {
+    let member = quorate();
+    let shell = Shell::v2(&member);
+    shell.says("-o none set /a x", 1, "Unsupported output format: none");
+    assert_eq!(shell.ok("ls /"), "");
 }
 
 /// The command of the guide.
