@@ -100,3 +100,12 @@ async fn records_give_the_retention_and_connect_the_histories() {
     let (found, _) = source(&path).await.versions(&all, Target::Newest, 100).await.unwrap();
     assert_eq!(found.versions.iter().map(|it| &it.kv.value).collect::<Vec<_>>(), ["later", "kept"]);
 }
+
+/// The archiver recorded `forever`, and a prune has shortened that.
+#[tokio::test]
+async fn a_limit_shortens_the_retention() {
+    let path = fixture().with_file_name("v1-limits");
+    let location = Location::open(path.to_str().unwrap(), Credentials::Environment).unwrap();
+    let plan = archive::prune::Plan::new(&location, None, None).await.unwrap();
+    assert_eq!(plan.histories.iter().map(|it| it.retain.to_string()).collect::<Vec<_>>(), ["36500d"]);
+}

@@ -7,6 +7,8 @@
 //! `users-and-roles.tar.gz` was written by the first build with authentication (data format 1). Its single member added,
 //! changed and deleted users and roles. It was restarted, granted a role, wrote a key, and was killed.
 //!
+//! `copy-of-the-database.tar.gz` is a copy of `member/snap/db`, made while its member ran.
+//!
 //! The other archives have a cluster of three, of which `m2` was killed. Each is named after the commit that wrote it, or
 //! after the file that its build has added.
 
@@ -179,6 +181,14 @@ fn clusters_of_later_builds_open_without_loss_or_doubt() {
             assert_eq!(member.store.view().hash_kv(revision).expect("every row can be read").hash, hash, "{name}");
         }
     }
+}
+
+#[test]
+fn a_copy_of_the_database_opens_without_loss() {
+    let unpacked = Unpacked::new("copy-of-the-database.tar.gz");
+    let mut hash = Command::new(env!("CARGO_BIN_EXE_etcdutl"));
+    let printed = command::succeed(hash.arg("hashkv").arg(unpacked.0.join("copy")), b"");
+    assert_eq!(printed, "598616493, 10, 9\n");
 }
 
 #[test]

@@ -16,7 +16,7 @@ This data directory belongs to Quorate. etcd cannot read it.
 
 snap/db is a directory on purpose. It makes etcd exit, which would otherwise
 serve an empty store from here. Its files are hard links to those in store, so
-`etcdutl snapshot restore` accepts a copy of it. Do not remove it or copy into it.
+a copy of it can be restored like a snapshot. Do not remove it or copy into it.
 
 Back up:        etcdctl snapshot save FILE
 Return to etcd: stop the member, then run Quorate's

@@ -167,7 +167,7 @@ mod with_tools {
 
         cluster.members[2].crash();
         flags.finding("unreachable", &format!("Enable TLS at {plain} first")).await;
-        cluster.members[2].flags(&["--listen-client-urls", &plain]);
+        cluster.members[2].flags(&["--listen-client-urls", &format!("{plain},https://127.0.0.1:0")]);
         cluster.members[2].start();
         flags.ended("").await;
         variables.follow(&silent, "curl").await.expect(0, &[r#""health":"true""#]);

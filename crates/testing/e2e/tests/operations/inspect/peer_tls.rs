@@ -93,7 +93,10 @@ mod with_tools {
         for (flags, error) in [
             (certificates::flags("peer-", &files.foreign).to_vec(), "signed by unknown authority"),
             (vec![format!("--peer-trusted-ca-file={}", files.unknown_authority.display())], "does not trust"),
-            (vec![format!("--listen-peer-urls=http://127.0.0.1:{}", member.peer_port)], "does not speak TLS"),
+            (
+                vec![format!("--listen-peer-urls=http://127.0.0.1:{},https://127.0.0.1:0", member.peer_port)],
+                "does not speak TLS",
+            ),
         ] {
             member.crash();
             member.arguments = [right.clone(), flags].concat();

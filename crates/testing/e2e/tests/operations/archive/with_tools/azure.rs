@@ -44,9 +44,13 @@ async fn a_container_is_written_restored_and_expired_and_needs_its_key() {
     let first = archive.ranges().await[0]["timeline"].clone();
 
     let mut archiver = archive.start(&endpoints(&cluster), &format!("{FAST} --retain 1s")).await;
-    archiver.logged("removed expired objects").await;
+    let has_expired = async || {
+        archive.etcdutl("prune --yes --retain 1s").await;
+        archive.ranges().await.iter().all(|range| range["timeline"] != first).then_some(())
+    };
+    archiver.reaches("snapshots_total", 1.0).await;
+    testkit::until("the first timeline is removed", has_expired).await;
     archiver.stop().await;
-    assert!(archive.ranges().await.iter().all(|range| range["timeline"] != first));
     archive.expect("", &client, revision).await;
     archive.verify().await;
 

@@ -96,7 +96,12 @@ async fn more_than_a_thousand_objects_survive_errors_and_are_removed_by_retentio
 
     proxy.faults().next.clear();
     let mut archiver = archive.start(&endpoints(&cluster), &format!("{FAST} --retain 1s")).await;
-    archiver.logged("removed expired objects").await;
+    let has_expired = async || {
+        archive.etcdutl("prune --yes --retain 1s").await;
+        (archive.ranges().await.iter().map(|range| number(&range["snapshots"])).sum::<i64>() == 1).then_some(())
+    };
+    archiver.reaches("snapshots_total", 1.0).await;
+    until("only the new snapshot is left", has_expired).await;
     archiver.stop().await;
     let report = archive.etcdutl("verify -w json").await.json();
     assert!(number(&report["objects"]) < 100 && report["snapshots"] == 1, "{report}");
