@@ -161,8 +161,8 @@ fn txns() -> Vec<Case> {
     let then = |request| TxnRequest { success: branch([request]), ..Default::default() };
     let otherwise = |request| TxnRequest { failure: branch([request]), ..Default::default() };
     let nested = Request::RequestTxn;
-    // Only etcd refuses a stale token for a txn without keys.
-    let empty = Case::new(Call::new(path::TXN, TxnRequest::default()), [Need::NoInvalidToken]);
+    // For a txn without keys, only etcd also refuses the stale tokens of other users.
+    let empty = Case::new(Call::new(path::TXN, TxnRequest::default()), [Need::NoStaleAdmin]);
     let mut cases = vec![empty.or_error(OLD_REVISION.1)];
     let mut add = |txn: TxnRequest, needs: &[Need]| cases.push(Case::new(Call::new(path::TXN, txn), needs));
 
@@ -188,7 +188,7 @@ fn txns() -> Vec<Case> {
 }
 
 fn leases(rpc: &'static str) -> Vec<Case> {
-    let needs = |access, ids: &[i64]| [Need::Login, Need::LeaseKeys(access, attached(ids))];
+    let needs = |access, ids: &[i64]| [Need::Login, Need::NoStaleAdmin, Need::LeaseKeys(access, attached(ids))];
     let ids = LEASES.into_iter().chain([UNKNOWN_LEASE]);
     match rpc {
         path::LEASE_GRANT => {
@@ -200,7 +200,8 @@ fn leases(rpc: &'static str) -> Vec<Case> {
             LEASES.into_iter().map(|id| revoke(id).undone_by(lease_grant(id))).chain([unknown]).collect()
         }
         path::LEASE_KEEP_ALIVE => {
-            ids.map(|id| Case::new(Call::new(rpc, LeaseKeepAliveRequest { id }), needs(Write, &[id]))).collect()
+            let needs = |id| [Need::Login, Need::LeaseKeys(Write, attached(&[id]))];
+            ids.map(|id| Case::new(Call::new(rpc, LeaseKeepAliveRequest { id }), needs(id))).collect()
         }
         path::LEASE_TIME_TO_LIVE => {
             let call = |id, keys| Call::new(rpc, LeaseTimeToLiveRequest { id, keys });

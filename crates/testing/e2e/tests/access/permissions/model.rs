@@ -70,9 +70,11 @@ pub enum Need {
     /// A valid token, or none.
     NoInvalidToken,
     Login,
+    /// No stale token of an administrator. These tokens lack the stamp of their password, like those of etcd.
+    NoStaleAdmin,
     Admin,
     Keys(Type, Span),
-    /// Access to each key of a lease. Administrators have it even with a stale token.
+    /// Access to each key of a lease. For administrators, this alone accepts a stale token.
     LeaseKeys(Type, Vec<&'static str>),
     AdminOrUser(&'static str),
     AdminOrRole(&'static str),
@@ -99,13 +101,14 @@ impl Identity {
         match (need, self.token) {
             (_, Token::Expired | Token::Forged | Token::Unsigned | Token::Malformed) => Err(INVALID_TOKEN),
             (Need::Keys(..), Token::Stale) => Err(OLD_REVISION),
-            (Need::NoInvalidToken, _) => Ok(()),
-            (_, Token::Missing) => Err(USER_EMPTY),
-            (Need::Login, _) => Ok(()),
-            // These tokens lack the stamp of their password, like those of etcd.
-            (Need::Admin | Need::AdminOrUser(_) | Need::AdminOrRole(_), Token::Stale) if self.has_role("root") => {
+            (Need::NoStaleAdmin | Need::Admin | Need::AdminOrUser(_) | Need::AdminOrRole(_), Token::Stale)
+                if self.has_role("root") =>
+            {
                 Err(OLD_REVISION)
             }
+            (Need::NoInvalidToken | Need::NoStaleAdmin, _) => Ok(()),
+            (_, Token::Missing) => Err(USER_EMPTY),
+            (Need::Login, _) => Ok(()),
             _ if self.has_role("root") => Ok(()),
             (Need::Keys(access, span), _) => self.covers(*access, span).then_some(()).ok_or(DENIED),
             (Need::LeaseKeys(access, keys), _) => {
