@@ -33,11 +33,12 @@ impl Dialer {
         // The matcher applies a wildcard only to names.
         let excluded = Some(either("PROXY_EXCLUDES", "NO_PROXY")).filter(|it| *it != "*").unwrap_or("*,0.0.0.0/0,::/0");
         let proxies = Matcher::builder().https(either("PROXY_URL", "HTTPS_PROXY")).no(excluded);
-        Ok(Dialer {
-            tls,
-            timeout: variables.period("CONNECT_TIMEOUT")?.unwrap_or(CONNECT_TIMEOUT),
-            proxies: proxies.build(),
-        })
+        // The value is not shown, because it can have a password.
+        let proxies = proxies.build_strict().map_err(|_| {
+            let own = format!("{}PROXY_URL", variables.prefix);
+            Error::Argument(format!("the proxy in {own} or HTTPS_PROXY must be a URL such as http://proxy:3128"))
+        })?;
+        Ok(Dialer { tls, timeout: variables.period("CONNECT_TIMEOUT")?.unwrap_or(CONNECT_TIMEOUT), proxies })
     }
 
     /// `endpoint` has a scheme, a host and a port.

@@ -77,11 +77,13 @@ async fn the_timeout_of_requests_is_obeyed() {
 }
 
 #[tokio::test]
-async fn missing_keys_and_forbidden_http_are_refused_before_any_request() {
+async fn missing_keys_and_wrong_settings_are_refused_before_any_request() {
     let (mock, archive) = Mock::start("s3").await;
     for (scheme, settings, cause) in [
         ("s3", "AWS_ALLOW_HTTP=false", "AWS_ALLOW_HTTP is false"),
         ("s3", "AWS_TIMEOUT=soon", "AWS_TIMEOUT must be a period"),
+        ("s3", "HTTPS_PROXY=htp://127.0.0.1:1", "HTTPS_PROXY must be a URL"),
+        ("gs", "GOOGLE_PROXY_URL=http://", "GOOGLE_PROXY_URL or HTTPS_PROXY must be a URL"),
         ("gs", "GOOGLE_ALLOW_HTTP=false", "GOOGLE_ALLOW_HTTP is false"),
         ("gs", "-u GOOGLE_BEARER_TOKEN", "Google Cloud Storage needs keys"),
         ("az", "AZURE_ALLOW_HTTP=false", "AZURE_ALLOW_HTTP is false"),
