@@ -1,7 +1,7 @@
 // The linter of the workflows: `cargo x check --only workflow-lints`.
 module quorate/actionlint
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/rhysd/actionlint/cmd/actionlint
 

@@ -11,7 +11,7 @@ permissions:
 
 jobs:
   all:
-    # The image has rustup, conda, Chromium, Java, Maven and Python.
+    # The image has rustup, conda, Chromium and Maven.
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
@@ -22,11 +22,18 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@v6
         with:
-          node-version: "20"
+          node-version: "26"
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
       - run: .github/install-rust
       - name: Install the programs that the tests run
         run: |

@@ -14,7 +14,7 @@ concurrency:
 
 jobs:
   check:
-    # The image has rustup, a C compiler, shellcheck, and Python with venv. No step needs root.
+    # The image has rustup, a C compiler and shellcheck. No step needs root.
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -23,12 +23,15 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           # `cargo x` keeps Go's caches in .cache.
           cache: false
       - uses: actions/setup-node@v6
         with:
-          node-version: "20"
+          node-version: "26"
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: .github/install-rust
       - name: Install micromamba, which installs Helm
         run: |

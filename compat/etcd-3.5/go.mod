@@ -1,7 +1,7 @@
 // The real etcd that `cargo x migrate` builds: `go build -o DIRECTORY tool`.
 module quorate/compat/etcd-3.5
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3

@@ -1,7 +1,7 @@
 // The tool `benchmark` of etcd, for `cargo x bench clients`.
 module quorate/compat/etcd-benchmark
 
-go 1.26.0
+go 1.27.0
 
 tool go.etcd.io/etcd/v3/tools/benchmark
 

@@ -1,6 +1,6 @@
 module quorate/compat/clients/go-v2
 
-go 1.26.0
+go 1.27.0
 
 require (
 	go.etcd.io/etcd/client/pkg/v3 v3.5.37

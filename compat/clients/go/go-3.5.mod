@@ -1,12 +1,14 @@
 module quorate/compat/clients/go
 
-go 1.26.0
+go 1.27.0
 
 require (
-	go.etcd.io/etcd/api/v3 v3.5.35
-	go.etcd.io/etcd/client/pkg/v3 v3.5.35
-	go.etcd.io/etcd/client/v3 v3.5.35
-	go.uber.org/zap v1.27.1
+	go.etcd.io/etcd/api/v3 v3.5.37
+	go.etcd.io/etcd/client/pkg/v3 v3.5.37
+	go.etcd.io/etcd/client/v3 v3.5.37
+	go.uber.org/zap v1.28.0
+	golang.org/x/sys v0.51.0
+	google.golang.org/grpc v1.83.2
 )
 
 require (
@@ -15,11 +17,9 @@ require (
 	github.com/gogo/protobuf v1.3.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
 	go.uber.org/multierr v1.10.0 // indirect
-	golang.org/x/net v0.61.0 // indirect
-	golang.org/x/sys v0.49.0 // indirect
-	golang.org/x/text v0.43.0 // indirect
+	golang.org/x/net v0.64.0 // indirect
+	golang.org/x/text v0.44.0 // indirect
 	google.golang.org/genproto/googleapis/api v0.0.0-20260803160001-6ac0973c030d // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260803160001-6ac0973c030d // indirect
-	google.golang.org/grpc v1.83.2 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )

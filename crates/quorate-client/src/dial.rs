@@ -197,7 +197,7 @@ pub(crate) fn tls(settings: &Tls, alpn: &[&'static str]) -> Result<Arc<tls::Clie
     let trust = tls::Trust { authorities, ..tls::Trust::default() };
     let settings = tls::ClientSettings {
         pair: pair.map(|pair| tls::Pair { certificate: pair.certificate, key: pair.key }),
-        servers: Some(trust).filter(|_| !skip_verification),
+        servers: (!skip_verification).then_some(trust),
         server_name,
         alpn_protocols: alpn.to_vec(),
         ..tls::ClientSettings::default()

@@ -60,7 +60,7 @@ impl Time {
     }
 
     fn show(self, zone: TimeZone) -> String {
-        let local = self.timestamp().to_zoned(zone);
+        let local = self.timestamp().to_zoned_datetime(zone);
         let zone = if local.offset() == Offset::UTC { "UTC".to_owned() } else { local.strftime("%:z").to_string() };
         format!("{} {zone}", local.strftime("%F %T%.f"))
     }
@@ -100,7 +100,11 @@ fn parse(text: &str, now: Time, local: &TimeZone) -> Result<Time, Error> {
         None if words.contains('-') => words,
         None => return Err(invalid()),
         Some(at) => {
-            format!("{} {}{words}", now.timestamp().to_zoned(local.clone()).date(), &"0"[..usize::from(at == 1)])
+            format!(
+                "{} {}{words}",
+                now.timestamp().to_zoned_datetime(local.clone()).date(),
+                &"0"[..usize::from(at == 1)]
+            )
         }
     };
     if let Ok(exact) = words.parse::<Timestamp>() {

@@ -216,7 +216,7 @@ impl Run<'_, '_> {
             self.progress(number, &format!("sending data/{}", path.display()));
             let source = root.join(&path);
             let mut file = File::open(&source).map_err(failed("open", &source))?;
-            let bytes = Some(file.metadata().map_err(failed("read", &source))?.len()).filter(|_| !is_directory);
+            let bytes = (!is_directory).then_some(file.metadata().map_err(failed("read", &source))?.len());
 
             let request = Request::PutData { location: location.clone(), path, bytes };
             self.rollout.link(number).call_with::<()>(&request, &mut file, bytes.unwrap_or(0))?;

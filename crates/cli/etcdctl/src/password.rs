@@ -133,7 +133,7 @@ fn line(input: &mut impl BufRead, interrupt: Interrupt) -> std::io::Result<Optio
         let interrupted = ready[at] == INTERRUPT;
         line.extend_from_slice(&ready[..at]);
         input.consume(at + 1);
-        return Ok(Some(line).filter(|_| !interrupted));
+        return Ok((!interrupted).then_some(line));
     }
 }
 

@@ -440,8 +440,8 @@ impl Applier<'_> {
                     // Activation returns the alarm even if it was active already. Deactivation returns it only if it
                     // was active.
                     AlarmAction::Activate => {
-                        let returned = Some(Alarm { member: MemberId(request.member_id), kind })
-                            .filter(|_| kind != AlarmKind::NONE);
+                        let returned =
+                            (kind != AlarmKind::NONE).then_some(Alarm { member: MemberId(request.member_id), kind });
                         (alarms.activate(MemberId(request.member_id), kind), returned)
                     }
                     _ => {

@@ -46,7 +46,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration
         match tokio::time::timeout(transport.timeouts.dial + transport.timeouts.read, probe).await {
             Ok(Ok(health)) => {
                 let took = begin.elapsed();
-                remote.record_probe(took, health.now.parse::<Timestamp>().ok().map(Into::into));
+                remote.record_probe(took, health.now.parse::<Timestamp>().and_then(TryInto::try_into).ok());
                 crate::metrics::round_trip(remote.id, took);
 
                 if was_connected && took < PROMPT {

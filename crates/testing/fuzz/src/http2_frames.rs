@@ -105,7 +105,7 @@ impl Model {
         match kind {
             DATA => self.receive_window -= payload.len() as i64,
             SETTINGS if flags & ACK == 0 => {
-                let window = payload.chunks_exact(6).rfind(|setting| setting[..2] == [0, 4]);
+                let window = payload.as_chunks::<6>().0.iter().rfind(|setting| setting[..2] == [0, 4]);
                 self.settings.push_back(window.map(|setting| u31(&setting[2..])));
             }
             PING if flags & ACK == 0 => self.pings.push_back(payload),

@@ -104,7 +104,7 @@ impl Handle {
 
     async fn write(self, writer: u64) {
         let mut rng = Rng::with_seed(writer);
-        for number in 0u64.. {
+        for number in 0..u64::MAX {
             sleep(PAUSE).await;
             let _writing = self.writing.read().await;
             let Some((_, client)) = self.any_member(&mut rng) else { continue };

@@ -32,7 +32,8 @@ impl Terminal {
         let slave = || File::from(ioctl_tiocgptpeer(&master, flags).expect("the terminal can be opened"));
         command.stdin(slave()).stdout(slave()).stderr(slave());
         let (process, _slave) = (Process::spawn(command).expect("the program starts"), slave());
-        Terminal { process, master, _slave, output: Vec::new(), screen: vt100::Parser::new(ROWS, columns, 0) }
+        let [rows, columns] = [ROWS, columns].map(|size| size.try_into().expect("a terminal has a size"));
+        Terminal { process, master, _slave, output: Vec::new(), screen: vt100::Parser::new(rows, columns, 0) }
     }
 
     /// All that was written to the terminal so far, with the escape sequences.

@@ -70,5 +70,5 @@ pub fn gzip(content: &[u8]) -> Result<Vec<u8>> {
 
 /// The SHA-256 digest in hexadecimal.
 pub fn sha256(content: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(content))
+    Sha256::digest(content).iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -54,17 +54,17 @@ const ALL: [ClientProgram; 17] = [
 ];
 
 fn require_python() -> Result<()> {
-    shell::require("python3", "python3 python3-venv")
+    shell::require("python3", "python3 python3-venv (if Debian's is older than 3.15, take conda-forge's)")
 }
 
-fn require_node() -> Result<()> {
-    shell::require("node", "nodejs")?;
+/// Fails unless Node.js and npm are installed.
+pub fn require_node() -> Result<()> {
+    shell::require("node", "nodejs (if Debian's is older than 26, take conda-forge's)")?;
     shell::require("npm", "npm")
 }
 
 fn require_java() -> Result<()> {
-    shell::require("java", "default-jdk-headless")?;
-    shell::require("javac", "default-jdk-headless")?;
+    shell::require("javac", "openjdk-25-jdk-headless")?;
     shell::require("mvn", "maven")
 }
 

@@ -1,7 +1,7 @@
 //! Checks the web console with the tools that `console/package.json` names.
 
 use crate::build::Profile;
-use crate::shell;
+use crate::{clients, shell};
 use anyhow::Result;
 use std::process::Command;
 
@@ -22,8 +22,7 @@ pub fn test() -> Result<()> {
 
 /// Installs the tools into `console/node_modules`.
 pub fn install() -> Result<()> {
-    shell::require("node", "nodejs")?;
-    shell::require("npm", "npm")?;
+    clients::require_node()?;
     // No package in the lock file needs its install script.
     shell::run(npm(&["ci", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund", "--silent"]))
 }

@@ -11,7 +11,7 @@ pub fn require() -> Result<()> {
     let listed = command(&module, "list").arg("-m").output();
     ensure!(
         listed.is_ok_and(|listed| listed.status.success()),
-        "Go 1.26 or later is missing. Install it from https://go.dev/dl, or with `conda install -c conda-forge go`"
+        "Go 1.27 or later is missing. Install it from https://go.dev/dl, or with `conda install -c conda-forge go`"
     );
     Ok(())
 }

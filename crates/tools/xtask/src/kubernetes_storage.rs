@@ -11,8 +11,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const MODULE: &str = "k8s.io/apiserver@v0.38.0";
-/// The module needs this release, which `go` fetches from the module proxy.
-const TOOLCHAIN: &str = "go1.27.0";
 
 const REPLACED: &str = "pkg/storage/etcd3/testserver";
 const TESTED: [&str; 3] = ["./pkg/storage/etcd3", "./pkg/storage/cacher", "./pkg/storage/cacher/delegator"];
@@ -69,6 +67,6 @@ fn copy(directory: &Path, target: &Path) -> Result<()> {
 
 fn go(directory: &Path, subcommand: &str) -> Command {
     let mut command = go::command(directory, subcommand);
-    command.env("GOTOOLCHAIN", TOOLCHAIN).env("CGO_ENABLED", "0");
+    command.env("CGO_ENABLED", "0");
     command
 }

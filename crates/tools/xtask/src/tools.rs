@@ -20,8 +20,8 @@ const HELM: &str = "kubernetes-helm=4.2.0";
 const MDBOOK: &str = "mdbook=0.5.2";
 /// The S3 server for the tests of the archive.
 const MINIO: &str = "minio-server=2025.01.20.14.49.07";
-/// The emulator of Azure for the same tests. It asks for Node 22, but its blob service runs on Node 20.
-const AZURITE: &str = "azurite@3.37.0";
+/// The emulator of Azure for the same tests.
+const AZURITE: &str = "azurite@3.38.0";
 /// The release whose hosts have the keys of the authorities.
 pub const RELEASE_WITH_SHARED_KEYS: &str = "a493e012";
 /// The last release without `etcdutl cluster apply`.

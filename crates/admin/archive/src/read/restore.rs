@@ -178,7 +178,7 @@ impl Archive {
                 auth = chunk.header.auth;
             }
         }
-        point.time = point.time.or(arrived).or(Some(snapshot.time).filter(|_| revision == snapshot.revision));
+        point.time = point.time.or(arrived).or((revision == snapshot.revision).then_some(snapshot.time));
 
         (self.fetcher.progress)("merging the changes".to_owned());
         let (shared, compacted) = (rows.clone(), if revision > 1 { revision } else { rows.metadata().compacted });

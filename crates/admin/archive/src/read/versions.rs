@@ -114,7 +114,7 @@ impl Archive {
             let parent = later.and_then(|later| self.catalog.parent(later.timeline.id.cluster));
             if let Some(parent) = parent.filter(|it| it.cluster == first.timeline.id.cluster) {
                 if !(snapshot.oldest..=last).contains(&parent.revision) {
-                    unconnected = unconnected.or(Some(first).filter(|_| last < parent.revision));
+                    unconnected = unconnected.or((last < parent.revision).then_some(first));
                     continue;
                 }
                 (until, collector.floor) = (parent.revision, collector.floor.min(parent.revision));

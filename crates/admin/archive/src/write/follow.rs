@@ -256,7 +256,7 @@ impl<'a> Follower<'a> {
         self.recording.check_clock(JUMP_TIME_MAX).map_err(End::Broken)?;
         let (client, now) = (self.member.client, Instant::now());
         if !std::mem::replace(&mut self.is_probing, true) {
-            let limit = Some(PROBE_TIMEOUT).filter(|_| self.member.has_others);
+            let limit = self.member.has_others.then_some(PROBE_TIMEOUT);
             let client = limit.map_or_else(|| client.clone(), |limit| client.clone().with_timeout(Some(limit)));
             let responses = self.responses;
             self.calls.push(probe(self.context, client).map(move |probe| Done::Probe(responses, probe)).boxed());

@@ -69,7 +69,7 @@ fn installed(location: PathBuf, names: &BTreeSet<String>, record: &Record) -> Re
     let token = match files::settings(&files) {
         Some(settings) if settings.has("name") => settings.get("initial-cluster-token").map(str::to_owned),
         // An edit may have broken the file.
-        _ => Some(record.token.clone()).filter(|_| !record.files.is_empty()),
+        _ => (!record.files.is_empty()).then(|| record.token.clone()),
     };
 
     let mut ledger = Ledger::default();

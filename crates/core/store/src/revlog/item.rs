@@ -91,8 +91,8 @@ impl Prelude {
         let mut out = [0; PRELUDE_BYTES];
         let numbers = [self.applied.0, self.term.0, self.revision as u64, self.compacted as u64];
         out[..4].copy_from_slice(&(body_bytes as u32).to_le_bytes());
-        for (slot, number) in out[4..].chunks_exact_mut(8).zip(numbers) {
-            slot.copy_from_slice(&number.to_le_bytes());
+        for (slot, number) in out[4..].as_chunks_mut().0.iter_mut().zip(numbers) {
+            *slot = number.to_le_bytes();
         }
         out
     }
@@ -102,8 +102,8 @@ impl Prelude {
         let bytes: &[u8; PRELUDE_BYTES] = bytes.first_chunk()?;
         let size = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
         let mut numbers = [0; 4];
-        for (number, slot) in numbers.iter_mut().zip(bytes[4..].chunks_exact(8)) {
-            *number = u64::from_le_bytes(*slot.first_chunk()?);
+        for (number, slot) in numbers.iter_mut().zip(bytes[4..].as_chunks().0) {
+            *number = u64::from_le_bytes(*slot);
         }
         let [applied, term, revision, compacted] = numbers;
         let prelude = Prelude {

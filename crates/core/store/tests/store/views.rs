@@ -47,7 +47,7 @@ fn a_view_describes_its_store() {
 
     let mut sizes = Vec::new();
     view.each_size(KeyRange::From(b"b"), |key, bytes, version| sizes.push((key[0], bytes as usize, version)));
-    assert_eq!(sizes, [b'b', b'c'].map(|key| (key, view.kv_at(&[key], 7).unwrap().unwrap().len(), 1)));
+    assert_eq!(sizes, b"bc".map(|key| (key, view.kv_at(&[key], 7).unwrap().unwrap().len(), 1)));
 }
 
 #[test]

@@ -93,7 +93,7 @@ impl Server {
         let (requests, last_uri, served) = (server.requests.clone(), server.last_uri.clone(), server.served.clone());
         tokio::spawn(async move {
             let mut unresponsive = Vec::new();
-            for number in 0.. {
+            for number in 0..usize::MAX {
                 let socket = listener.accept().await.unwrap();
                 socket.set_nodelay().unwrap();
                 if number >= connections {

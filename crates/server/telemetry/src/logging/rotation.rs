@@ -134,7 +134,7 @@ impl Backups {
 
     /// The path of a file that is rotated at `now`.
     pub fn path_at(&self, now: Timestamp) -> PathBuf {
-        let rotated_at = now.to_zoned(self.rotation.zone()).strftime(TIME_FORMAT).to_string();
+        let rotated_at = now.to_zoned_datetime(self.rotation.zone()).strftime(TIME_FORMAT).to_string();
         self.folder.join(format!("{}{rotated_at}{}", self.prefix, self.extension))
     }
 
@@ -143,7 +143,7 @@ impl Backups {
         let read = |name: &str| {
             let rotated_at = name.strip_prefix(&self.prefix)?.strip_suffix(&self.extension)?;
             let rotated_at = DateTime::strptime(TIME_FORMAT, rotated_at).ok()?;
-            Some(rotated_at.to_zoned(self.rotation.zone()).ok()?.timestamp())
+            Some(rotated_at.to_zoned_datetime(self.rotation.zone()).ok()?.timestamp())
         };
         read(name).or_else(|| read(name.strip_suffix(COMPRESSED)?))
     }

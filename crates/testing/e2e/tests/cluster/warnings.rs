@@ -26,10 +26,9 @@ async fn start_and_restart() -> Vec<Value> {
     let mut all = Vec::new();
     for round in 0..3 {
         let mut cluster = Cluster::plan("quiet", 3, &NOT_SLOW);
-        for number in 0..3 {
-            cluster.members[number].start();
+        for member in &mut cluster.members {
+            member.start();
             if round > 0 {
-                let member = &cluster.members[number];
                 let message = ["starting an etcd server", "started remote peer"][round - 1];
                 member.logged(message).await;
             }

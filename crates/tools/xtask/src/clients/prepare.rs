@@ -164,7 +164,7 @@ pub fn java_class(cache: &Path, sources: &[PathBuf], main: &str, flags: &[&str])
     }
     once(&classes, &from, || {
         let mut compile = Command::new("javac");
-        compile.arg("-d").arg(&classes).args(["-cp", &libraries]).args(flags).args(sources);
+        compile.args(["--release", "25", "-d"]).arg(&classes).args(["-cp", &libraries]).args(flags).args(sources);
         shell::run(compile)
     })?;
     let mut program = Command::new("java");

@@ -29,7 +29,7 @@ async fn curl_and_openssl_accept_the_certificates_throughout_a_rotation() {
 #[tokio::test]
 async fn gnutls_java_and_node_accept_the_certificates_throughout_a_rotation() {
     manual::require("gnutls-cli", "gnutls-bin");
-    manual::require("javac", "default-jdk-headless");
+    manual::require("javac", "openjdk-25-jdk-headless");
     manual::require("node", "nodejs");
     manual::require("openssl", "openssl");
     let setup = Setup::start("setup-libraries", 1, "").await;
