@@ -13,7 +13,9 @@ pub fn project_root() -> &'static Path {
 pub(crate) fn profile_directory() -> PathBuf {
     let program = std::env::current_exe().expect("this program has a path");
     let directory = program.parent().expect("a program is in a directory");
-    directory.parent().filter(|_| directory.ends_with("deps")).unwrap_or(directory).to_owned()
+
+    // Cargo puts a test in `build/PACKAGE/HASH/out`, and other programs in the directory itself.
+    directory.ancestors().nth(4).filter(|_| directory.ends_with("out")).unwrap_or(directory).to_owned()
 }
 
 /// Creates an empty directory in `target/tmp`. The caller removes it.

@@ -14,6 +14,7 @@ pub use lint::lint;
 pub use patroni::{install_patroni, patroni};
 
 use crate::build::Profile;
+use crate::console::require_node;
 use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{go, real_etcd, shell};
 use anyhow::{Context, Result, bail};
@@ -55,12 +56,6 @@ const ALL: [ClientProgram; 17] = [
 
 fn require_python() -> Result<()> {
     shell::require("python3", "python3 python3-venv (if Debian's is older than 3.15, take conda-forge's)")
-}
-
-/// Fails unless Node.js and npm are installed.
-pub fn require_node() -> Result<()> {
-    shell::require("node", "nodejs (if Debian's is older than 26, take conda-forge's)")?;
-    shell::require("npm", "npm")
 }
 
 fn require_java() -> Result<()> {

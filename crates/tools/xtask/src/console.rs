@@ -1,7 +1,7 @@
 //! Checks the web console with the tools that `console/package.json` names.
 
 use crate::build::Profile;
-use crate::{clients, shell};
+use crate::shell;
 use anyhow::Result;
 use std::process::Command;
 
@@ -22,9 +22,15 @@ pub fn test() -> Result<()> {
 
 /// Installs the tools into `console/node_modules`.
 pub fn install() -> Result<()> {
-    clients::require_node()?;
+    require_node()?;
     // No package in the lock file needs its install script.
     shell::run(npm(&["ci", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund", "--silent"]))
+}
+
+/// Fails unless Node.js and npm are installed.
+pub fn require_node() -> Result<()> {
+    shell::require("node", "nodejs (if Debian's is older than 26, take conda-forge's)")?;
+    shell::require("npm", "npm")
 }
 
 fn npm(arguments: &[&str]) -> Command {

@@ -1,6 +1,7 @@
 //! Quoted strings: what `%q` prints and `strconv.Unquote` reads.
 
 use std::fmt::Write;
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
 
 /// Bytes between double quotes, with Go's escapes.
 ///
@@ -58,10 +59,7 @@ fn is_printable(character: char) -> bool {
     if character.is_ascii() {
         return (' '..='~').contains(&character);
     }
-    // The standard library uses the same definition, but escapes a combining mark at the start of a string. Hence the
-    // leading letter.
-    let text: String = ['a', character].iter().collect();
-    text.escape_debug().count() == 2
+    !matches!(character.general_category_group(), GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other)
 }
 
 /// Parses a Go string literal at the start of `text`, either double-quoted or raw (in backquotes).
@@ -151,7 +149,7 @@ mod tests {
             ("x\u{1}é世".as_bytes(), "\"x\\x01é世\""),
             (b"\xff\xc3\xa9", "\"\\xffé\""),
             ("\u{a0}\u{200b}\u{e000}\u{10ffff}".as_bytes(), r#""\u00a0\u200b\ue000\U0010ffff""#),
-            ("\u{301}".as_bytes(), "\"\u{301}\""),
+            ("\u{301}\u{fe0f}\u{3164}".as_bytes(), "\"\u{301}\u{fe0f}\u{3164}\""),
         ];
         for (bytes, expected) in cases {
             assert_eq!(quote(bytes), expected, "{bytes:?}");
