@@ -22,7 +22,7 @@ class Chapter(TypedDict):
     path: str
     source_path: str
     number: list[int] | None
-    sub_items: list["Item"]
+    sub_items: list[Item]
     parent_names: list[str]
 
 
