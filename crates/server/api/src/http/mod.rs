@@ -90,10 +90,7 @@ impl Site {
         let console = self.console.as_ref().filter(|_| console::owns(head.uri.path()));
 
         // Any website can make a browser send a request, with its certificate. The console has its own check.
-        // A browser asks with OPTIONS before it calls gRPC.
-        let is_api =
-            head.method == Method::OPTIONS || ["/v2/", "/v3"].iter().any(|prefix| head.uri.path().starts_with(prefix));
-        let is_guarded = self.client.has_certificate || (is_api && settings.cors != ["*"]);
+        let is_guarded = self.client.has_certificate || (paths::is_api(head.uri.path()) && settings.cors != ["*"]);
         let is_listed = cors::is_listed(&settings.cors, &head.headers);
         if is_guarded && console.is_none() && !is_listed && console::is_from_another_site(&head) {
             return self.refuse(error(StatusCode::FORBIDDEN, OTHER_SITE));

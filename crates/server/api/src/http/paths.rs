@@ -3,6 +3,12 @@
 use http::Uri;
 use syntax::go;
 
+/// Whether the path belongs to API version 2, the gateway or gRPC, whose paths are `/package.Service/Method`.
+pub(super) fn is_api(path: &str) -> bool {
+    let is_grpc = path.split('/').nth(1).is_some_and(|service| service.contains('.'));
+    is_grpc || path.starts_with("/v2/") || path.starts_with("/v3")
+}
+
 /// The gateway's paths in etcd 3.3 began with `/v3beta/`.
 pub(super) fn rewrite_beta(uri: &mut Uri) {
     let Some(rest) = uri.path_and_query().and_then(|path| path.as_str().strip_prefix("/v3beta/")) else { return };

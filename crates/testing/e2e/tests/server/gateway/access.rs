@@ -64,6 +64,7 @@ async fn another_site_uses_the_api_only_if_that_is_allowed() {
             ("POST", "/v3beta/kv/put"),
             ("GET", "/v2/keys/"),
             ("OPTIONS", "/etcdserverpb.KV/Put"),
+            ("OPTIONS", "/quoratepb.Inspect/Usage"),
         ] {
             let foreign = request(method, path, &[("origin", "http://a")], r#"{"key":"YQ=="}"#);
             assert_eq!(ask(member.client_port, foreign).await.status, status, "{cors} {path}");

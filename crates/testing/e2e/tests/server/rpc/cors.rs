@@ -26,7 +26,7 @@ fn allowed(origin: &str) -> Vec<String> {
 }
 
 async fn check_cors(program: PathBuf) {
-    let open = Single::start_as(program.clone(), &["--cors=*"]).await;
+    let open = Single::start_as(program.clone(), &[]).await;
     for path in ["/", "/health", "/version", "/metrics", "/nothing"] {
         for origin in [None, Some("http://c.example:80")] {
             assert_eq!(cors_headers(&open, "OPTIONS", path, origin).await, (200, allowed("*")), "{path}");
