@@ -2,12 +2,21 @@
 
 const fs = require("node:fs");
 const readline = require("node:readline");
+const tls = require("node:tls");
 const { Etcd3 } = require("etcd3");
 
 const TIMEOUT_MS = 5000;
 const TTL_SECONDS = 10;
 
 /** @typedef {(number: string, header?: import("etcd3").IResponseHeader) => void} Reply */
+
+// The library sends an IP address as the server's name, and Node refuses that. The members have no host names, and the
+// library's login takes no options. Without the name, Node checks the certificate against the address.
+const connectTls = tls.connect;
+Object.assign(tls, {
+  /** @type {(options: import("node:tls").ConnectionOptions, listener: () => void) => unknown} */
+  connect: (options, listener) => connectTls({ ...options, servername: undefined }, listener),
+});
 
 function connect() {
   const { COMPAT_ENDPOINTS = "", COMPAT_CACERT } = process.env;

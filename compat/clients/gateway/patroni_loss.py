@@ -62,8 +62,6 @@ def silent_member(fixture):
     one = node(fixture, "one", "silence")
     assert_equal(bool(one.attempt_to_acquire_leader()), True, "the leader")
     cluster = wait_for(one, lambda c: c.leader, "the leader")
-    # Patroni cannot interrupt a watch that has no response headers yet, and would wait for the paused member forever.
-    wait_until(lambda: one._client._kv_cache._response, "the start of the watch")
     index = fixture.endpoints.index(one._client._base_uri)
     os.kill(fixture.pids[index], signal.SIGSTOP)
     try:

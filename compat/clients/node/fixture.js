@@ -54,7 +54,9 @@ class Fixture {
 
 // A client of these endpoints; each call goes to any one of them.
 function clientOf(endpoints, options = {}) {
-  return new Etcd3({ hosts: endpoints, credentials: certificates(), ...options });
+  // The library would send an IP address as the server's name, and Node refuses that.
+  const hosts = endpoints.map(endpoint => endpoint.replace('127.0.0.1', 'localhost'));
+  return new Etcd3({ hosts, credentials: certificates(), ...options });
 }
 
 // An endpoint as members advertise it.
@@ -68,8 +70,6 @@ function certificates() {
   if (COMPAT_CACERT === undefined) {
     return undefined;
   }
-  // Node warns that the client sends an IP address as the server name.
-  process.noDeprecation = true;
   const [rootCertificate, certChain, privateKey] = [COMPAT_CACERT, COMPAT_CERT, COMPAT_KEY].map(path => fs.readFileSync(path));
   return { rootCertificate, certChain, privateKey };
 }
