@@ -52,7 +52,8 @@ impl History {
         point.warnings.iter().cloned().map(Warning::Archive).for_each(warn);
         let (versions, times) = found.versions.into_iter().map(|it| (it.kv, (it.time, it.is_late))).unzip();
         let compacted = if found.oldest_revision > 1 && !found.has_more { found.oldest_revision } else { 0 };
-        let (revision, end) = (point.revision, (to == Target::Newest && !source.is_file()).then_some(point));
+        let revision = point.revision;
+        let end = (to == Target::Newest && !source.is_file()).then_some(point);
         Ok(History { versions, omitted: found.has_more.into(), times: Some(times), end, revision, compacted })
     }
 

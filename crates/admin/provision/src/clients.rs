@@ -160,7 +160,7 @@ pub async fn add_client(
 async fn check_limit(client: &Client, prefix: &str) -> Result<()> {
     let otherwise = "To grant exactly that, create the user and its role with etcdctl, and give --keep-roles";
     let problem = if prefix.ends_with(char::is_alphanumeric) {
-        let prefix = prefix.escape_debug();
+        let prefix = syntax::go::escaped(prefix);
         format!("the prefix \"{prefix}\" also covers keys such as \"{prefix}2\": write \"{prefix}/\". {otherwise}")
     } else if prefix.contains('*') {
         format!("a prefix has no wildcards: omit the *. {otherwise}")
@@ -218,7 +218,7 @@ fn describe_role((name, permissions): &(String, Vec<Permission>)) -> String {
         (_, []) => "nothing".to_owned(),
         _ => permissions.iter().map(describe).collect::<Vec<_>>().join("; "),
     };
-    format!("{}: {allowed}", name.escape_debug())
+    format!("{}: {allowed}", syntax::go::escaped(name))
 }
 
 /// Gives a user this password, or one that nobody knows. A user that was created without a password keeps none.

@@ -249,7 +249,7 @@ fn old_clients(admin: &Admin, survey: &[MemberSurvey]) -> Result<Vec<String>> {
     };
     let name = |it: &ClientCertificate| {
         let user = if it.user.is_empty() { &it.serial } else { &it.user };
-        format!("{} ({} connection)", user.escape_debug(), if it.is_open { "an open" } else { "its latest" })
+        format!("{} ({} connection)", syntax::go::escaped(user), if it.is_open { "an open" } else { "its latest" })
     };
     Ok(Vec::from_iter(
         inspect::used_certificates(survey).into_iter().filter(is_ended).map(name).collect::<BTreeSet<_>>(),

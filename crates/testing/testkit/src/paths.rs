@@ -15,7 +15,8 @@ pub(crate) fn profile_directory() -> PathBuf {
     let directory = program.parent().expect("a program is in a directory");
 
     // Cargo puts a test in `build/PACKAGE/HASH/out`, and other programs in the directory itself.
-    directory.ancestors().nth(4).filter(|_| directory.ends_with("out")).unwrap_or(directory).to_owned()
+    let depth = if directory.ends_with("out") { 4 } else { 0 };
+    directory.ancestors().nth(depth).expect("a test is in cargo's directory").to_owned()
 }
 
 /// Creates an empty directory in `target/tmp`. The caller removes it.

@@ -11,7 +11,7 @@ pub mod size;
 
 pub use duration::Duration;
 pub use list::parse_list;
-pub use quote::quote;
+pub use quote::{escaped, quote};
 
 /// Formats an OS error as Go does, for example `permission denied`.
 pub fn system_error(error: &std::io::Error) -> String {

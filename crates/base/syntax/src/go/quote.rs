@@ -7,7 +7,12 @@ use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
 ///
 /// Printable characters are kept. Invalid UTF-8 bytes become `\xNN`.
 pub fn quote(bytes: &[u8]) -> String {
-    format!("\"{}\"", escape_if(bytes, |_| true))
+    format!("\"{}\"", escaped(bytes))
+}
+
+/// What [`quote`] writes between the quotes.
+pub fn escaped(text: impl AsRef<[u8]>) -> String {
+    escape_if(text.as_ref(), |_| true)
 }
 
 /// Text with Go's escapes for invalid UTF-8, for characters that override the writing direction, and for control

@@ -78,7 +78,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let members = listing(format, survey::overview(&surveyor.members), Names::First);
         let findings: Vec<String> = diagnosis.findings.iter().map(survey::finding).collect();
         let findings = if findings.is_empty() { "No findings.\n".to_owned() } else { findings.join("\n") };
-        let transfers: String = diagnosis.transfers.iter().map(|it| format!("\n{}.", it.escape_debug())).collect();
+        let transfers: String =
+            diagnosis.transfers.iter().map(|it| format!("\n{}.", syntax::go::escaped(it))).collect();
         let [head, findings] =
             [survey::headline(&diagnosis) + &transfers, findings].map(|it| out::fitted(&it, std::io::stdout()));
         out::write(format!("{head}\n\n{members}\n{findings}").as_bytes())?;

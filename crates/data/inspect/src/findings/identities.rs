@@ -64,8 +64,11 @@ pub(super) fn client_certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
             _ => return None,
         };
         let severity = if it.is_open && left < CERTIFICATE_CRITICAL_SECONDS { Critical } else { Warning };
-        let holder =
-            if it.user.is_empty() { "a client".to_owned() } else { format!("the user {}", it.user.escape_debug()) };
+        let holder = if it.user.is_empty() {
+            "a client".to_owned()
+        } else {
+            format!("the user {}", syntax::go::escaped(&it.user))
+        };
         let connection = if it.is_open { "an open connection" } else { "an earlier connection" };
         let evidence = format!("that of {connection} has the serial number {}, and {when}", it.serial);
         let mut trusted = cluster.observed().flat_map(|(_, it)| &it.certificates);
