@@ -164,6 +164,7 @@ type Responses = {
   "auth/authenticate": { token: string };
   "auth/role/get": { perm?: Permission[] };
   "auth/role/list": { roles?: string[] };
+  "auth/status": { enabled?: boolean };
   "auth/user/get": { roles?: string[] };
   "auth/user/list": { users?: string[] };
   decode: Decoding;

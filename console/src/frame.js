@@ -1,14 +1,14 @@
 // Draws what surrounds every page: the menu, the cluster's health, the user, the theme and a lost connection.
 
 import { health, monitor, servingMember } from "./cluster/monitor.js";
-import { token } from "./lib/api.js";
 import { visible } from "./lib/bytes.js";
 import { h, patch } from "./lib/dom.js";
 import { clock } from "./lib/format.js";
 import { icon } from "./lib/icons.js";
 import { currentRoute, link } from "./lib/route.js";
+import { currentToken, logOut } from "./lib/session.js";
 import { explain, notice } from "./lib/widgets.js";
-import { askForLogin, logOut, pending } from "./login.js";
+import { askForLogin, pending } from "./login.js";
 
 /** @type {[string, string, import("./lib/icons.js").Icon][]} */
 const MENU = [
@@ -62,7 +62,7 @@ export function drawFrame() {
   const { tone, label } = health();
   const serving = servingMember();
   const account =
-    token.get() || pending
+    currentToken() || pending
       ? h("button", { onclick: logOut }, "Log out")
       : h("button", { onclick: () => askForLogin("A login overrides your certificate.", true) }, "Log in");
   draw(

@@ -1,47 +1,56 @@
 // Logs in. Without a quorum that is impossible, and the password stays in memory for the survey alone.
 
-import { call, isUnavailable, messageOf, token } from "./lib/api.js";
+import { call, isUnavailable, messageOf, poll } from "./lib/api.js";
 import { field } from "./lib/dialog.js";
 import { h, show } from "./lib/dom.js";
+import { beginSession, onSessionEnd } from "./lib/session.js";
 import { button, explain, notice } from "./lib/widgets.js";
 
 const LOGIN_SECONDS = 2;
+const STATUS_MILLISECONDS = 2000;
 
 /** The credentials of a login that waits for a quorum. @type {{ name: string, password: string } | undefined} */
 export let pending;
 
+onSessionEnd(() => {
+  pending = undefined;
+});
+
+/** @param {{ name: string, password: string }} credentials */
+const authenticate = async (credentials) =>
+  (await call("auth/authenticate", credentials, undefined, LOGIN_SECONDS)).token;
+
 /** @param {{ name: string, password: string }} credentials */
 async function logIn(credentials) {
   try {
-    token.set((await call("auth/authenticate", credentials, undefined, LOGIN_SECONDS)).token);
+    beginSession(await authenticate(credentials));
     pending = undefined;
   } catch (error) {
     if (!isUnavailable(error) && !/not supported for learner/.test(String(error))) throw error;
-    token.clear();
     await call("inspect/survey", { local: true, ...credentials });
+    beginSession();
     pending = credentials;
   }
 }
 
 /** Exchanges the pending credentials for a token. The next survey reports a failure. */
 export async function completeLogin() {
-  if (pending) await logIn(pending).catch(() => {});
-}
-
-/** Reloads the page, so that nothing of the user's remains in memory. */
-export function logOut() {
-  token.clear();
-  location.reload();
+  const token = pending && (await authenticate(pending).catch(() => undefined));
+  // The user may have logged out in the meantime.
+  if (!token || !pending) return;
+  beginSession(token);
+  pending = undefined;
 }
 
 /**
- * Covers the page with the login form until a login succeeds. An open editor below it keeps its text.
+ * Covers the page with the login form until a login succeeds, or authentication is turned off.
  *
  * @param {string} reason
  * @returns {Promise<void>}
  */
 export function askForLogin(reason, isOptional = false) {
-  pending = undefined;
+  // A required login replaces an optional one.
+  /** @type {HTMLDialogElement | null} */ (document.querySelector("dialog.login"))?.close();
   const name = h("input", { required: true, autocomplete: "username", autocapitalize: "off", autofocus: true });
   const password = h("input", { type: "password", autocomplete: "current-password" });
   const problem = h("div.problem");
@@ -74,7 +83,18 @@ export function askForLogin(reason, isOptional = false) {
   };
   document.body.append(dialog);
   dialog.showModal();
+
+  // A survey would tell the same, but each refusal is a line in the audit log.
+  const closed = new AbortController();
+  poll(STATUS_MILLISECONDS, closed.signal, async () => {
+    const status = await call("auth/status", {}, closed.signal).catch(() => undefined);
+    if (status && !status.enabled) dialog.close();
+  });
   return new Promise((resolve) => {
-    dialog.onclose = () => resolve(dialog.remove());
+    dialog.onclose = () => {
+      closed.abort();
+      dialog.remove();
+      resolve();
+    };
   });
 }

@@ -2,15 +2,17 @@
 
 import { accessPage } from "./access.js";
 import { activityPage } from "./activity.js";
-import { monitor, record, recordFailure } from "./cluster/monitor.js";
+import { forgetSurveys, monitor, record, recordFailure } from "./cluster/monitor.js";
 import { clusterPage } from "./cluster/page.js";
 import { drawFrame } from "./frame.js";
 import { keyPage } from "./keys/key.js";
 import { keysPage } from "./keys/list.js";
 import { leasesPage } from "./leases.js";
 import { call, isDenied, messageOf, needsLogin, poll } from "./lib/api.js";
+import { forgetDraft, resumeDraft } from "./lib/dialog.js";
 import { h, show } from "./lib/dom.js";
 import { currentRoute } from "./lib/route.js";
+import { currentToken, endSession, followLogouts, onSessionEnd } from "./lib/session.js";
 import { empty, failure, loading } from "./lib/widgets.js";
 import { askForLogin, completeLogin, pending } from "./login.js";
 
@@ -56,39 +58,69 @@ async function openPage() {
   if (document.activeElement === document.body || document.activeElement?.closest("#pages")) {
     ((focused && document.getElementById(focused)) || title)?.focus({ preventScroll: true });
   }
+  resumeDraft(signal);
 }
 
 /** Whether the page was drawn before the latest login. */
 let isStale = true;
+/** The user of the latest survey, even if its session has ended. @type {string | undefined} */
+let user;
+
+/** Removes all that the session has shown. Leaving the view closes its dialogs, watches and requests. */
+function clearPage() {
+  leave.abort();
+  forgetSurveys();
+  isStale = true;
+  show(main, h("div.page", loading()));
+  document.title = "Quorate";
+  drawFrame();
+}
+
+/** @param {Survey} next */
+async function accept(next) {
+  const isOtherUser = next.user !== user;
+  const hasRecovered = Boolean(monitor.error);
+  user = next.user;
+  record(next);
+  if (isOtherUser) {
+    leave.abort();
+    forgetDraft();
+  }
+  if (pending && next.diagnosis.leader) {
+    await completeLogin();
+    isStale = true;
+  }
+  const shouldReload = isStale || (hasRecovered && main.querySelector(".state.bad"));
+  if (leave.signal.aborted || (shouldReload && !document.querySelector("dialog[open]"))) openPage();
+  isStale = false;
+}
+
+/** @param {unknown} error */
+async function reject(error) {
+  const isRefused = needsLogin(error) || isDenied(error) || /authentication failed/.test(messageOf(error));
+  if (!isRefused) return recordFailure(error);
+  endSession();
+  const hint = " A client certificate counts here only if its user has the role quorate-console.";
+  const reason = user ? "Your session has ended." : "This cluster requires authentication.";
+  await askForLogin(reason + (location.protocol === "https:" ? hint : ""));
+}
 
 async function survey() {
-  const before = monitor.survey;
+  const [token, credentials] = [currentToken(), pending];
+  // The answer to an earlier session is dropped. After a refused token, a client certificate may be enough.
+  const isCurrent = () => token === currentToken() && credentials === pending;
+  const request = { cursor: monitor.survey?.cursor, event_seconds: EVENT_SECONDS, ...credentials };
   try {
-    const request = { cursor: before?.cursor, event_seconds: EVENT_SECONDS, ...pending };
     const next = await call("inspect/survey", request, undefined, SURVEY_TIMEOUT_SECONDS);
-    const isOtherUser = next.user !== before?.user;
-    const hasRecovered = Boolean(monitor.error);
-    record(next);
-    if (pending && next.diagnosis.leader) {
-      await completeLogin();
-      isStale = true;
-    }
-    const shouldReload = isStale || (hasRecovered && main.querySelector(".state.bad"));
-    if (isOtherUser || (shouldReload && !document.querySelector("dialog"))) openPage();
-    isStale = false;
+    if (isCurrent()) await accept(next);
   } catch (error) {
-    if (needsLogin(error) || isDenied(error) || /authentication failed/.test(messageOf(error))) {
-      // A refused token is gone by now, and a client certificate may be enough.
-      if (/token|store is old/.test(messageOf(error))) return;
-      const hint = " A client certificate counts here only if its user has the role quorate-console.";
-      const reason = before?.user ? "Your session has ended." : "This cluster requires authentication.";
-      await askForLogin(reason + (location.protocol === "https:" ? hint : ""));
-      isStale = true;
-    } else recordFailure(error);
+    if (isCurrent()) await reject(error);
   }
   drawFrame();
 }
 
+followLogouts();
+onSessionEnd(clearPage);
 addEventListener("hashchange", () => {
   scrollTo(0, 0);
   openPage();

@@ -17,6 +17,12 @@ export const NAMES = ["m1", "m2", "m3"];
 /** @param {string | Buffer} data */
 export const base64 = (data) => Buffer.from(data).toString("base64");
 
+/** @param {string} name */
+function program(name) {
+  if (!process.env.QUORATE_BIN) throw new Error("set QUORATE_BIN to the directory that contains etcd");
+  return resolve(process.env.QUORATE_BIN, name);
+}
+
 /** @param {number} port @returns {Promise<boolean>} */
 const isFree = (port) =>
   new Promise((resolve) => {
@@ -34,14 +40,45 @@ async function freeBasePort() {
   throw new Error("no free ports");
 }
 
+/**
+ * Runs one member until the test ends, for flags that a playground does not pass on.
+ *
+ * @param {import("node:test").TestContext} t
+ * @param {(directory: string) => Promise<string[]>} flagsIn May write the files that the flags name.
+ */
+export async function startMember(t, flagsIn) {
+  const directory = await mkdtemp(join(tmpdir(), "quorate-console-"));
+  const port = await freeBasePort();
+  const [origin, peer] = [port, port + 1].map((port) => `http://127.0.0.1:${port}`);
+  const flags = [
+    ...["--data-dir", join(directory, "data"), "--enable-console", "--initial-cluster", `default=${peer}`],
+    ...["--listen-client-urls", origin, "--advertise-client-urls", origin],
+    ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
+    ...(await flagsIn(directory)),
+  ];
+  const child = spawn(program("etcd"), flags, { stdio: "ignore" });
+  const exited = once(child, "exit");
+  t.after(async () => {
+    child.kill();
+    await exited;
+    await rm(directory, { recursive: true });
+  });
+
+  /** Waits for the member to start. @param {string} line Arguments, separated by spaces. */
+  function etcdctl(line) {
+    const timeouts = ["dial", "command"].map((kind) => `--${kind}-timeout=${START_MILLISECONDS}ms`);
+    return promisify(execFile)(program("etcdctl"), ["--endpoints", origin, ...timeouts, ...line.split(" ")]);
+  }
+  return { origin, etcdctl };
+}
+
 /** @typedef {Awaited<ReturnType<typeof startCluster>>} Cluster */
 
 export async function startCluster({ tls = false } = {}) {
-  if (!process.env.QUORATE_BIN) throw new Error("set QUORATE_BIN to the directory that contains etcd");
   const directory = await mkdtemp(join(tmpdir(), "quorate-console-"));
   const port = await freeBasePort();
   const flags = ["--base-port", `${port}`, "--data-dir", directory, ...(tls ? ["--tls"] : [])];
-  const child = spawn(resolve(process.env.QUORATE_BIN, "etcd"), ["playground", ...flags]);
+  const child = spawn(program("etcd"), ["playground", ...flags]);
   const exited = once(child, "exit");
   process.once("exit", () => child.kill());
   const killed = new Set();

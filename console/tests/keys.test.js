@@ -274,3 +274,14 @@ test("a key is found and edited with the keyboard alone", async (t) => {
   await page.keyboard.press("Control+Enter");
   await sees(region(page, "Value"), "not/old");
 });
+
+test("live changes show nothing of a Secret", async (t) => {
+  const page = await open(t, "keys?prefix=/watched/&tab=live");
+  await sees(page, "Watching");
+  await cluster.put("/watched/json", '{"data":{"password":"aHVudGVyMg=="},"apiVersion":"v1","kind":"Secret"}');
+  await cluster.put("/watched/protobuf", stored("secret"));
+  await cluster.put("/watched/text", "ordinary");
+  await sees(page, "Watching, 3 changes");
+  const values = await page.locator("td:last-child").allTextContents();
+  assert.deepEqual(values, ["ordinary", "(a Kubernetes object)", "(a Kubernetes object)"]);
+});

@@ -70,6 +70,10 @@ export function record(survey) {
   updates.dispatchEvent(new Event("survey"));
 }
 
+export function forgetSurveys() {
+  Object.assign(monitor, { survey: undefined, error: undefined, samples: [], behind: new Set() });
+}
+
 /** @param {unknown} error */
 export function recordFailure(error) {
   monitor.error = error;

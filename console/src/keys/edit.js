@@ -106,7 +106,12 @@ function valueEditor(value, hasFocus = true) {
   };
   write(value);
   const choice = option(escapes, "Use escapes: \\xHH for a byte, \\r, and \\\\ for a backslash");
-  return { content: [field("Value", area), choice], read: () => read(escapes.checked) };
+  const initial = area.value;
+  return {
+    content: [field("Value", area), choice],
+    read: () => read(escapes.checked),
+    hasChanges: () => area.value !== initial,
+  };
 }
 
 /** @param {Bytes} key */
@@ -125,6 +130,7 @@ export function createKey(prefix, signal) {
     title: "Create key",
     content: [field("Key", name), ...editor.content],
     action: "Create",
+    hasChanges: editor.hasChanges,
     signal,
     submit,
   });
@@ -136,7 +142,14 @@ export function editKey(kv, signal) {
   const key = decode(kv.key);
   const editor = valueEditor(decode(kv.value));
   const submit = guarded(key, kv, editor.read, keyLink(key));
-  openDialog({ title: "Edit key", content: [subject(key), ...editor.content], action: "Save", signal, submit });
+  openDialog({
+    title: "Edit key",
+    content: [subject(key), ...editor.content],
+    action: "Save",
+    signal,
+    submit,
+    hasChanges: editor.hasChanges,
+  });
 }
 
 /** @param {KeyValue} kv @param {AbortSignal} signal */

@@ -1,6 +1,7 @@
 // The Keys page: one level below a prefix, or the results of a search. Only a search of values reads any.
 
 import { ownReadPermissions, scope } from "../access.js";
+import { monitor } from "../cluster/monitor.js";
 import { downloadPrefix } from "../files/download.js";
 import { uploadFile } from "../files/upload.js";
 import { call, isDenied } from "../lib/api.js";
@@ -23,9 +24,9 @@ const PAGES_REMEMBERED_MAX = 1000;
 /** The server pages only forward. This maps each page's link to the one before. @type {Map<string, string>} */
 const previousPages = new Map();
 /**
- * It stays until another prefix is opened, because a reconnection or a login draws the page again.
+ * It stays until another prefix or user has the page, because a reconnection or a login draws the page again.
  *
- * @type {{ prefix: Bytes, report: Node } | undefined}
+ * @type {{ prefix: Bytes, user?: string, report: Node } | undefined}
  */
 let lastUpload;
 
@@ -157,10 +158,11 @@ export async function keysPage(view) {
   const tabs = { Browse: prefixLink(prefix), "Live changes": link("keys", { prefix: params.prefix, tab: "live" }) };
   const content = h("div.listing", ui.loading());
 
-  if (lastUpload?.prefix !== prefix) lastUpload = undefined;
+  const user = monitor.survey?.user;
+  if (lastUpload?.prefix !== prefix || lastUpload.user !== user) lastUpload = undefined;
   /** @param {Node} report */
   function onUpload(report) {
-    lastUpload = { prefix, report };
+    lastUpload = { prefix, user, report };
     go(prefixLink(prefix));
   }
 

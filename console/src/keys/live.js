@@ -7,6 +7,7 @@ import { clock, count, cut, plural } from "../lib/format.js";
 import { keyLink } from "../lib/route.js";
 import { button, card, empty, explain, keyName, notice, table } from "../lib/widgets.js";
 import { changeBadge } from "./history.js";
+import { mayBeObject } from "./kubernetes.js";
 
 const ROWS_MAX = 100;
 const VALUE_LENGTH_MAX = 60;
@@ -14,10 +15,14 @@ const DRAW_MILLISECONDS = 300;
 /** Above this many bytes of JSON per second, about 50,000 small changes, the watch pauses. */
 const BYTES_PER_SECOND_MAX = 10_000_000;
 
+/** Only the member can tell a Secret from other Kubernetes objects, so none is shown. @param {Bytes} value */
+const excerptOf = (value) =>
+  mayBeObject(value) ? "(a Kubernetes object)" : cut(escapeKey(value.slice(0, 3 * VALUE_LENGTH_MAX)), VALUE_LENGTH_MAX);
+
 /** @param {Bytes} prefix @param {AbortSignal} signal */
 export function liveChanges(prefix, signal) {
   const root = h("div.live");
-  /** The newest first. @type {(Change & { time: number })[]} */
+  /** The newest first. @type {(Change & { time: number, excerpt: string })[]} */
   let changes = [];
   let total = 0;
   let status = "Connecting";
@@ -31,13 +36,12 @@ export function liveChanges(prefix, signal) {
     isDirty = false;
     const rows = changes.map((change) => {
       const key = decode(change.kv.key);
-      const start = decode(change.kv.value?.slice(0, 4 * VALUE_LENGTH_MAX));
       return [
         h("span.muted", clock(change.time)),
         count(change.kv.mod_revision),
         changeBadge(change),
         h("a", { href: keyLink(key, "history") }, keyName(key.slice(prefix.length) || key)),
-        h("span.name.muted", cut(escapeKey(start), VALUE_LENGTH_MAX)),
+        h("span.name.muted", change.excerpt),
       ];
     });
     const controls = [
@@ -71,7 +75,9 @@ export function liveChanges(prefix, signal) {
         if (own.signal.aborted) return;
         const { events = [], canceled } = response;
         const time = Date.now();
-        const latest = events.slice(-ROWS_MAX).map((event) => ({ ...event, time }));
+        const latest = events
+          .slice(-ROWS_MAX)
+          .map((event) => ({ ...event, time, excerpt: excerptOf(decode(event.kv.value)) }));
         changes = latest.reverse().concat(changes).slice(0, ROWS_MAX);
         total += events.length;
         isDirty ||= events.length > 0 || status !== "Watching";

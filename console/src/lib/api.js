@@ -1,9 +1,10 @@
-// Calls the member's JSON gateway as the current user. The token is never a cookie, so no other site can use it.
+// Calls the member's JSON gateway as the current user.
+
+import { currentToken, endSession } from "./session.js";
 
 const TIMEOUT_SECONDS = 10;
 /** A browser opens six connections to a member. The survey needs one. */
 const PARALLEL_CALLS_MAX = 4;
-const TOKEN = "quorate-token";
 /** The calls that are not part of the gateway. */
 const CONVERSIONS = ["decode", "read-file", "write-file"];
 
@@ -29,16 +30,9 @@ export const needsLogin = (error) =>
 /** Whether the call failed as calls do without a quorum. @param {unknown} error */
 export const isUnavailable = (error) => error instanceof ApiError && (error.code === 4 || error.code === 14);
 
-export const token = {
-  get: () => sessionStorage.getItem(TOKEN),
-  /** @param {string} value */
-  set: (value) => sessionStorage.setItem(TOKEN, value),
-  clear: () => sessionStorage.removeItem(TOKEN),
-};
-
 /** @param {string} path @param {string} body @param {AbortSignal} signal @param {Record<string, string>} headers */
 async function post(path, body, signal, headers) {
-  const sent = path === "auth/authenticate" ? null : token.get();
+  const sent = path === "auth/authenticate" ? null : currentToken();
   const response = await fetch(CONVERSIONS.includes(path) ? `api/${path}` : `api/v3/${path}`, {
     method: "POST",
     headers: { "X-Quorate-Console": "1", ...headers, ...(sent && { Authorization: sent }) },
@@ -51,7 +45,7 @@ async function post(path, body, signal, headers) {
   const answer = await response.json().catch(() => ({}));
   const { message = `HTTP status ${response.status}`, code } = answer.error?.message ? answer.error : answer;
   // The next survey then asks for a login.
-  if (needsLogin(message) && sent === token.get()) token.clear();
+  if (sent && sent === currentToken() && needsLogin(message)) endSession();
   throw new ApiError(message, code);
 }
 

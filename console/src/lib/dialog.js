@@ -1,4 +1,4 @@
-// A modal form. The browser keeps the focus inside it, closes it on Escape, and then restores the focus.
+// A modal form. The browser keeps the focus inside it, and restores the focus afterwards.
 
 import { h, show } from "./dom.js";
 import { button, explain, notice } from "./widgets.js";
@@ -6,29 +6,58 @@ import { button, explain, notice } from "./widgets.js";
 /** @import { Child } from "./dom.js" */
 
 /**
- * @param {object} options
- * @param {string} options.title
- * @param {Child} options.content
- * @param {string} options.action The label of the submit button.
- * @param {boolean} [options.isDestructive]
- * @param {AbortSignal} options.signal Closes the dialog.
- * @param {(closed: AbortSignal) => Promise<Child | void>} options.submit What it returns or throws is shown, and the
+ * @typedef {object} Options
+ * @property {string} title
+ * @property {Child} content
+ * @property {string} action The label of the submit button.
+ * @property {boolean} [isDestructive]
+ * @property {AbortSignal} signal Closes the dialog.
+ * @property {(closed: AbortSignal) => Promise<Child | void>} submit What it returns or throws is shown, and the
  *   dialog stays open.
+ * @property {() => boolean} [hasChanges] Whether closing the dialog would lose what the user has typed.
  */
-export function openDialog({ title, content, action, isDestructive, signal, submit }) {
+
+/**
+ * The latest dialog that was closed with its view, although it had changes. It is not part of the document.
+ *
+ * @type {{ link: string, options: Options } | undefined}
+ */
+let draft;
+
+export function forgetDraft() {
+  draft = undefined;
+}
+
+/** Opens that dialog again if this is its view. @param {AbortSignal} signal */
+export function resumeDraft(signal) {
+  if (draft?.link !== location.hash) return;
+  const { options } = draft;
+  forgetDraft();
+  openDialog({ ...options, signal });
+}
+
+/** @param {Options} options */
+export function openDialog(options) {
+  const { title, content, action, isDestructive, signal, submit, hasChanges } = options;
   if (signal.aborted) return;
+  const link = location.hash;
   const problem = h("div.problem");
-  const cancel = button("Cancel", () => dialog.close());
+  const cancel = button("Cancel", close);
   cancel.autofocus = Boolean(isDestructive);
   const confirm = h("button", { class: `button ${isDestructive ? "danger" : "primary"}` }, action);
   const form = h("form", h("h2", title), content, problem, h("div.row.end", cancel, confirm));
-  const dialog = h("dialog", { "aria-label": title }, form);
-
+  const dialog = h("dialog", { "aria-label": title, onclose: close }, form);
   const closed = new AbortController();
-  dialog.onclose = () => {
-    closed.abort();
+
+  function close() {
+    dialog.close();
     dialog.remove();
-  };
+    closed.abort();
+  }
+  function interrupt() {
+    if (hasChanges?.()) draft = { link, options };
+    close();
+  }
   form.onsubmit = async (event) => {
     event.preventDefault();
     // A disabled button would lose the focus.
@@ -36,8 +65,10 @@ export function openDialog({ title, content, action, isDestructive, signal, subm
     confirm.ariaDisabled = "true";
     const outcome = await submit(closed.signal).catch((error) => notice("bad", explain(error)));
     confirm.ariaDisabled = null;
-    if (outcome) show(problem, outcome);
-    else dialog.close();
+    if (outcome) return show(problem, outcome);
+    // The view may have been left before the answer came, or because of it.
+    if (draft?.options === options) forgetDraft();
+    close();
   };
   // A second submit overrides a conflict, so a double click or a held key must not cause one.
   confirm.onclick = (event) => event.detail <= 1;
@@ -47,7 +78,7 @@ export function openDialog({ title, content, action, isDestructive, signal, subm
     if (event.repeat && (isShortcut || event.target === confirm)) event.preventDefault();
     else if (isShortcut) form.requestSubmit();
   };
-  signal.addEventListener("abort", () => dialog.close());
+  signal.addEventListener("abort", interrupt, { signal: closed.signal });
   document.body.append(dialog);
   dialog.showModal();
 }
