@@ -34,7 +34,7 @@ export const leaseAnchor = (id) =>
 const keyAnchor = (key) => h("div", h("a", { href: keyLink(decode(key)) }, keyName(decode(key))));
 
 /** @param {Lease} lease */
-const hasEnded = (lease) => number(lease.TTL) < 0;
+export const hasEnded = (lease) => number(lease.TTL) < 0;
 
 /** The keys are omitted if the user may not read them all. @param {Int64} ID @param {AbortSignal} signal */
 async function readLease(ID, signal) {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { compare } from "../src/keys/diff.js";
+import { compare } from "../src/keys/compare.js";
 
 test("a difference contains exactly the old and the new lines", () => {
   const values = Array.from({ length: 120 }, (_, number) => [...(number + 1).toString(3).slice(1)]);

@@ -1,7 +1,8 @@
 // Downloading and uploading the files of `etcdctl dump` and `load`.
 
 import assert from "node:assert/strict";
-import { readFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 import { confirm, follow, press, sees, setUp } from "./browser.js";
 import { base64 } from "./cluster.js";
@@ -259,4 +260,17 @@ test("the preview masks a Secret", async (t) => {
   await choose(page, text);
   await sees(page, "password: (masked, changed)");
   assert.doesNotMatch(await page.content(), /hunter|aHVudGVy/);
+});
+
+test("a corrected file that is chosen again is read again", async (t) => {
+  const path = join(cluster.directory, "corrected.json");
+  const page = await open(t, "keys?prefix=/again/");
+  await press(page, "Upload");
+  for (const value of ["mistake", "corrected"]) {
+    await writeFile(path, fileOf("/again/", { key: value }));
+    await page.locator("[type=file]").setInputFiles(path);
+    await sees(page.locator("ins"), value);
+  }
+  await confirm(page, "Upload");
+  assert.deepEqual(await below("/again/"), { key: "corrected" });
 });

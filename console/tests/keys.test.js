@@ -1,9 +1,9 @@
 // Browsing keys, values and leases.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { follow, press, region, sees, setUp } from "./browser.js";
+import { stored } from "./kubernetes.js";
 
 const { cluster, open } = await setUp();
 
@@ -125,12 +125,6 @@ test("Kubernetes objects show their kind, namespace and name", async (t) => {
     await page.goBack();
   }
 });
-
-/** A value that a real API server has stored, with a text replaced by one of the same length. @param {string} name */
-function stored(name, old = "", replacement = "") {
-  const value = readFileSync(new URL(`../../crates/base/k8s/testdata/${name}.pb`, import.meta.url), "latin1");
-  return Buffer.from(value.replaceAll(old, replacement), "latin1");
-}
 
 test("a Kubernetes object is shown and compared as YAML", async (t) => {
   await cluster.put("/objects/pod", stored("pod"));

@@ -47,7 +47,7 @@ const slashWarning = (source, target) =>
  * @param {(report: Node) => void} onWritten Called if any key may have changed.
  */
 export function uploadFile(prefix, signal, onWritten) {
-  const chooser = h("input", { type: "file", required: true, onchange: () => refresh(true) });
+  const chooser = h("input", { type: "file", required: true, onchange: onChosen });
   const target = h("input.name", { spellcheck: "false", oninput: () => refresh() });
   const targetField = h("div", { hidden: true }, field("Prefix, in place of the file's own", target));
   const checkbox = () => h("input", { type: "checkbox", onchange: () => refresh() });
@@ -75,6 +75,14 @@ export function uploadFile(prefix, signal, onWritten) {
     show(preview, slashWarning(file?.prefix, target.value), previewOf(plan, transactions));
   }
 
+  /** A browser reports no change if the same path is chosen again, so the chooser gets a copy without a path. */
+  function onChosen() {
+    const copies = new DataTransfer();
+    for (const chosen of chooser.files ?? []) copies.items.add(new File([chosen], chosen.name));
+    chooser.files = copies.files;
+    refresh(true);
+  }
+
   async function refresh(isNewFile = false) {
     latest.abort();
     latest = new AbortController();
@@ -100,10 +108,7 @@ export function uploadFile(prefix, signal, onWritten) {
       const plan = await planUpload(moved, options, own);
       if (!own.aborted) draw(plan, split(plan.writes).length);
     } catch (error) {
-      if (own.aborted) return;
-      show(preview, notice("bad", explain(error)));
-      // A browser reports no change if the corrected file is chosen again.
-      if (!file) chooser.value = "";
+      if (!own.aborted) show(preview, notice("bad", explain(error)));
     }
   }
 

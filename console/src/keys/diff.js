@@ -3,58 +3,14 @@
 import { escapeValue, isPlain, readable } from "../lib/bytes.js";
 import { h } from "../lib/dom.js";
 import { cut, plural } from "../lib/format.js";
+import { compare } from "./compare.js";
 import { mayBeObject, objectView } from "./kubernetes.js";
 import { indent, isJson } from "./value.js";
 
-/** With more removed and added lines than this, all lines count as changed. */
-const EDITS_MAX = 1000;
 const CONTEXT_LINES = 3;
 const LINES_SHOWN_MAX = 1000;
 const CONTEXT_CHARACTERS = 40;
 const LINE_LENGTH_MAX = 2000;
-
-/** @typedef {{ kind: "same" | "removed" | "added", text: string }} Line */
-/** One edit, then the equal lines from `start` to `end` of the old value. */
-/** @typedef {{ previous?: Path, edit: Line[], start: number, end: number }} Path */
-
-/** @param {Line["kind"]} kind @param {string[]} texts @returns {Line[]} */
-const lines = (kind, texts) => texts.map((text) => ({ kind, text }));
-
-/**
- * The greedy algorithm of Myers, "An O(ND) Difference Algorithm and Its Variations", section 3.
- *
- * @param {string[]} a @param {string[]} b
- */
-export function compare(a, b) {
-  /** The path that gets furthest on each diagonal `x - y`. @type {Map<number, Path>} */
-  const furthest = new Map();
-  for (let edits = 0; edits <= EDITS_MAX; edits++) {
-    for (let diagonal = -edits; diagonal <= edits; diagonal += 2) {
-      const [left, above] = [furthest.get(diagonal - 1), furthest.get(diagonal + 1)];
-      const isRemoval = left && (!above || left.end >= above.end);
-      const previous = isRemoval ? left : above;
-      const start = isRemoval ? left.end + 1 : (above?.end ?? 0);
-      let end = start;
-      while (end < a.length && a[end] === b[end - diagonal]) end++;
-      const edit = isRemoval
-        ? lines("removed", [a[start - 1]])
-        : above
-          ? lines("added", [b[start - diagonal - 1]])
-          : [];
-      const path = { previous, edit, start, end };
-      if (end >= a.length && end - diagonal >= b.length) return linesOf(path, a);
-      furthest.set(diagonal, path);
-    }
-  }
-  return lines("removed", a).concat(lines("added", b));
-}
-
-/** @param {Path | undefined} path @param {string[]} a */
-function linesOf(path, a) {
-  const parts = [];
-  for (; path; path = path.previous) parts.push(lines("same", a.slice(path.start, path.end)), path.edit);
-  return parts.reverse().flat();
-}
 
 /** Drops the beginning that a long line shares with one of the other side. @param {string} text @param {string[]} others */
 function fromDifference(text, others) {

@@ -1,24 +1,16 @@
 // The dialogs that change keys. Each change is one transaction, which fails if its keys are not as the user saw them.
 
+import { hasEnded } from "../leases.js";
 import { call } from "../lib/api.js";
-import {
-  decode,
-  escapeKey,
-  escapeValue,
-  isPlain,
-  parseEscaped,
-  prefixRange,
-  readable,
-  shellWord,
-  toUtf8,
-} from "../lib/bytes.js";
-import { field, openDialog, option } from "../lib/dialog.js";
+import { decode, escapeKey, parseEscaped, prefixRange, shellWord } from "../lib/bytes.js";
+import { field, openDialog } from "../lib/dialog.js";
 import { h, show } from "../lib/dom.js";
 import { count, number, plural } from "../lib/format.js";
 import { go, keyLink, prefixLink } from "../lib/route.js";
-import { explain, keyName, notice } from "../lib/widgets.js";
+import { copyable, explain, keyName, notice } from "../lib/widgets.js";
 import { diffView } from "./diff.js";
-import { mayBeObject } from "./kubernetes.js";
+import { valueEditor } from "./editor.js";
+import { editCommand, isBinaryObject, mayBeObject } from "./kubernetes.js";
 import { parentOf } from "./path.js";
 import { guardOf, operationOf } from "./txn.js";
 import { brokenJson } from "./value.js";
@@ -55,17 +47,33 @@ function jsonWarning(before, after) {
 }
 
 /**
- * A submit function for a change. After a warning or a conflict it shows what happened, and may be called again.
+ * What a put now does to the lease, if the key no longer has the one that the user saw.
+ *
+ * @param {Int64 | undefined} seen @param {Int64 | undefined} current
+ */
+async function leaseWarning(seen, current) {
+  if (seen === current) return undefined;
+  if (current || !seen) return notice("warn", "The key has a new lease, and is deleted when that ends.");
+  const lease = await call("lease/timetolive", { ID: seen }).catch(() => undefined);
+  const cause = lease && hasEnded(lease) ? "The key's lease has ended. " : "The key has lost its lease. ";
+  return notice("warn", h("strong", cause), "If you confirm again, the key becomes permanent.");
+}
+
+/**
+ * The handlers of a dialog for one change. After a warning or a conflict, `submit` shows what happened, and may be
+ * called again.
  *
  * @param {Bytes} key
- * @param {KeyValue | undefined} expected
+ * @param {KeyValue | undefined} seen The key as the page shows it.
  * @param {() => Bytes | undefined} value
  * @param {string} destination The link to open afterwards.
  */
-function guarded(key, expected, value, destination) {
+function guarded(key, seen, value, destination) {
+  let expected = seen;
   /** The broken JSON about which the user was warned. @type {Bytes | undefined} */
   let warned;
-  return async () => {
+
+  async function submit() {
     const wanted = value();
     const warning = wanted !== undefined && wanted !== warned && jsonWarning(decode(expected?.value), wanted);
     if (warning) {
@@ -80,38 +88,14 @@ function guarded(key, expected, value, destination) {
     expected = current;
     return [
       notice("bad", h("strong", `Conflict: the key was ${event}. `), "Nothing was written. Confirm again to override."),
+      wanted !== undefined && (await leaseWarning(seen?.lease, current?.lease)),
       difference,
     ];
-  };
-}
-
-/** A text field for any bytes. Those that it would alter are escaped. @param {Bytes} value */
-function valueEditor(value, hasFocus = true) {
-  const area = h("textarea", { rows: 12, spellcheck: "false", autofocus: hasFocus });
-  const escapes = h("input", { type: "checkbox", checked: !isPlain(value) });
-  /** @param {boolean} isEscaped */
-  const read = (isEscaped) => (isEscaped ? parseEscaped(area.value) : toUtf8(area.value));
-  /** @param {Bytes} bytes */
-  function write(bytes) {
-    escapes.checked ||= !isPlain(bytes);
-    area.value = escapes.checked ? escapeValue(bytes) : readable(bytes);
-    area.setSelectionRange(0, 0);
   }
-  escapes.onchange = () => {
-    try {
-      write(read(!escapes.checked));
-    } catch {
-      // The text has an unknown escape, so it was meant as plain text.
-    }
-  };
-  write(value);
-  const choice = option(escapes, "Use escapes: \\xHH for a byte, \\r, and \\\\ for a backslash");
-  const initial = area.value;
-  return {
-    content: [field("Value", area), choice],
-    read: () => read(escapes.checked),
-    hasChanges: () => area.value !== initial,
-  };
+  function onCancel() {
+    if (expected !== seen) go();
+  }
+  return { submit, onCancel };
 }
 
 /** @param {Bytes} key */
@@ -130,7 +114,7 @@ export function createKey(prefix, signal) {
     title: "Create key",
     content: [field("Key", name), ...editor.content],
     action: "Create",
-    hasChanges: editor.hasChanges,
+    hasChanges: () => name.value !== name.defaultValue || editor.hasChanges(),
     signal,
     submit,
   });
@@ -138,18 +122,41 @@ export function createKey(prefix, signal) {
 }
 
 /** @param {KeyValue} kv @param {AbortSignal} signal */
-export function editKey(kv, signal) {
+function openEditor(kv, signal) {
   const key = decode(kv.key);
-  const editor = valueEditor(decode(kv.value));
-  const submit = guarded(key, kv, editor.read, keyLink(key));
+  const { content, read, hasChanges } = valueEditor(decode(kv.value));
+  const handlers = guarded(key, kv, read, keyLink(key));
   openDialog({
     title: "Edit key",
-    content: [subject(key), ...editor.content],
+    content: [subject(key), ...content],
     action: "Save",
     signal,
-    submit,
-    hasChanges: editor.hasChanges,
+    hasChanges,
+    ...handlers,
   });
+}
+
+/**
+ * Refuses an object that an edit would damage, and asks before it shows a Secret.
+ *
+ * @param {KeyValue} kv @param {Decoding | undefined} decoding Absent if the member has not decoded the value.
+ * @param {AbortSignal} signal
+ */
+export function editKey(kv, decoding, signal) {
+  const [key, value] = [decode(kv.key), decode(kv.value)];
+  if (isBinaryObject(value)) {
+    const reason = "Kubernetes stores this object in a binary format, and could not read it after an edit here. Use:";
+    const content = [subject(key), h("p", reason), copyable(editCommand(decoding?.identity))];
+    return openDialog({ title: "This key cannot be edited", content, signal });
+  }
+  if (!(decoding ? decoding.has_secret : mayBeObject(value))) return openEditor(kv, signal);
+
+  const reason = `This value ${decoding ? "is" : "may be"} a Secret. The editor shows its data unmasked.`;
+  const content = [subject(key), notice("warn", reason)];
+  // The editor opens after this dialog has closed, so that the focus later returns to the page.
+  /** @param {AbortSignal} closed */
+  const submit = async (closed) => closed.addEventListener("abort", () => openEditor(kv, signal));
+  openDialog({ title: "Edit a Secret", content, action: "Show secrets and edit", signal, submit });
 }
 
 /** @param {KeyValue} kv @param {AbortSignal} signal */
@@ -157,8 +164,8 @@ export function deleteKey(kv, signal) {
   const key = decode(kv.key);
   const hint = h("p.muted", "Its history can restore it until the next compaction.");
   const content = [subject(key), diffView(key, decode(kv.value), ""), hint];
-  const submit = guarded(key, kv, () => undefined, prefixLink(parentOf(key)));
-  openDialog({ title: "Delete key", content, action: "Delete", isDestructive: true, signal, submit });
+  const handlers = guarded(key, kv, () => undefined, prefixLink(parentOf(key)));
+  openDialog({ title: "Delete key", content, action: "Delete", isDestructive: true, signal, ...handlers });
 }
 
 /** @param {KeyValue} old @param {KeyValue | undefined} current @param {AbortSignal} signal */
@@ -167,8 +174,14 @@ export function revertKey(old, current, signal) {
   const lease = current ? current.lease && "The key keeps its lease." : old.lease && "The key gets no lease.";
   const hint = h("p.muted", "This writes the old value as a new version. ", lease);
   const content = [subject(key), diffView(key, decode(current?.value), value), hint];
-  const submit = guarded(key, current, () => value, keyLink(key, "history"));
-  openDialog({ title: `Revert to revision ${count(old.mod_revision)}`, content, action: "Revert", signal, submit });
+  const handlers = guarded(key, current, () => value, keyLink(key, "history"));
+  openDialog({
+    title: `Revert to revision ${count(old.mod_revision)}`,
+    content,
+    action: "Revert",
+    signal,
+    ...handlers,
+  });
 }
 
 /** @param {Bytes} prefix @param {AbortSignal} signal */
@@ -177,6 +190,7 @@ export function deletePrefix(prefix, signal) {
   const preview = h("div.page", "Loading…");
   /** The revision of the preview. @type {Int64 | undefined} */
   let revision;
+  let isPageStale = false;
 
   async function loadPreview() {
     const response = await call("kv/range", { ...range, keys_only: true, limit: PREVIEW_KEYS_MAX }, signal);
@@ -198,9 +212,11 @@ export function deletePrefix(prefix, signal) {
       success: [{ request_delete_range: range }],
     });
     if (succeeded) return go(prefixLink(parentOf(prefix)));
+    isPageStale = true;
     await loadPreview();
     return notice("bad", h("strong", "Conflict: a key was changed. "), "Nothing was deleted. Check the new preview.");
   }
-  openDialog({ title: "Delete prefix", content: preview, action: "Delete", isDestructive: true, signal, submit });
+  const handlers = { submit, onCancel: () => isPageStale && go() };
+  openDialog({ title: "Delete prefix", content: preview, action: "Delete", isDestructive: true, signal, ...handlers });
   loadPreview().catch((error) => show(preview, notice("bad", explain(error))));
 }

@@ -65,7 +65,7 @@ export async function keyPage({ root, params, signal }) {
   );
   const actions = kv && [
     button("Delete", () => deleteKey(kv, signal), "caution"),
-    button("Edit", () => editKey(kv, signal), "primary"),
+    button("Edit", () => editKey(kv, decoding, signal), "primary"),
   ];
   const isCut = keyName(key).textContent !== escapeKey(key);
   show(

@@ -15,6 +15,20 @@ export const mayBeObject = (value) =>
   ["k8s\0", "k8s:enc:", "\xd9\xd9\xf7"].some((start) => value.startsWith(start)) ||
   (value.startsWith("{") && value.includes('"apiVersion"'));
 
+/** Whether this is an object in protobuf or CBOR, which have lengths, or an encrypted one. @param {Bytes} value */
+export const isBinaryObject = (value) =>
+  ["k8s\0", "k8s:enc:"].some((start) => value.startsWith(start)) ||
+  (value.startsWith("\xd9\xd9\xf7") && value.includes("apiVersion"));
+
+/** The command that edits an object. Any client may have written its names. @param {Identity | null} [identity] */
+export function editCommand(identity) {
+  const { kind = "", name, namespace, api_version = "" } = identity ?? {};
+  const resource = [kind.toLowerCase(), ...api_version.split("/").slice(0, -1)].join(".");
+  const isSafe = [resource, name, namespace || "default"].every((word) => /^\w[\w.:-]*$/.test(word ?? ""));
+  if (!isSafe) return "kubectl edit KIND NAME --namespace NAMESPACE";
+  return `kubectl edit ${resource} ${name}${namespace ? ` --namespace ${namespace}` : ""}`;
+}
+
 /** @param {Subject} subject @param {object} [options] @param {AbortSignal} [signal] */
 export const decodeObject = ({ key, before = "", value }, options, signal) =>
   call("decode", { key: btoa(key), before: btoa(before), value: btoa(value), ...options }, signal);

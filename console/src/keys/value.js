@@ -1,6 +1,6 @@
 // Shows a value as text, JSON or hex. A large one is shown in parts, so the page stays responsive.
 
-import { escapeValue, hex, isPlain, readable, toArray, visible } from "../lib/bytes.js";
+import { escapeValue, hex, isPlain, readable, toArray, toText, visible } from "../lib/bytes.js";
 import { h } from "../lib/dom.js";
 import { button, empty } from "../lib/widgets.js";
 
@@ -69,7 +69,7 @@ function hexDump(bytes, offset) {
 /** The formats that suit a value. @param {Bytes} value */
 export function formatsOf(value) {
   if (isJson(value)) return { formats: ["Text", "JSON", "Hex"], best: "JSON" };
-  return { formats: ["Text", "Hex"], best: isPlain(value.replaceAll("\r", "")) ? "Text" : "Hex" };
+  return { formats: ["Text", "Hex"], best: toText(value.replaceAll("\r", "")) === undefined ? "Hex" : "Text" };
 }
 
 /** @param {Bytes} value @param {string} format */

@@ -13,6 +13,10 @@ const SEQUENCE = [
 const SPECIAL = new RegExp(`(?:${SEQUENCE.join("|")}){1,256}|[^ -~]|\\\\`, "g");
 /** Controls, direction marks and other characters that cannot be seen. */
 const INVISIBLE = /(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/gu;
+/** Those of them that ordinary text has: other spaces, soft hyphens, joiners, and the parts of emoji. */
+const ORDINARY = /[\p{Zs}\u00ad\u{e0020}-\u{e007f}]|\p{Join_Control}|\p{Variation_Selector}/u;
+/** A text field alters some controls, and a direction mark makes it show the text in another order. */
+const UNEDITABLE = /(?![\t\n]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/u;
 /** @type {Record<string, string>} */
 const ESCAPES = { "\\": "\\\\", "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 const UNESCAPES = Object.fromEntries(Object.entries(ESCAPES).map(([byte, text]) => [text, byte]));
@@ -36,10 +40,14 @@ export const toUtf8 = (text) =>
 /** Escapes the invisible characters of a name or a message. @param {string} text */
 export const visible = (text) => text.replace(INVISIBLE, (character) => hexEscapes(toUtf8(character)));
 
-/** @param {Bytes} bytes @param {string} kept The characters that are not escaped. */
-function escapeExcept(bytes, kept) {
+/** @param {string} text */
+const visibleUnlessOrdinary = (text) =>
+  text.replace(INVISIBLE, (character) => (ORDINARY.test(character) ? character : visible(character)));
+
+/** @param {Bytes} bytes @param {string} kept The ASCII characters that are not escaped. */
+function escapeExcept(bytes, kept, escapeOthers = visible) {
   return bytes.replace(SPECIAL, (match) => {
-    if (match.length > 1) return visible(decoder.decode(toArray(match)));
+    if (match.length > 1) return escapeOthers(decoder.decode(toArray(match)));
     return kept.includes(match) ? match : (ESCAPES[match] ?? hexEscapes(match));
   });
 }
@@ -50,11 +58,17 @@ export const escapeKey = (bytes) => escapeExcept(bytes, "").replace(/^ | $/g, "\
 /** The escaped text, with line feeds and tabs as they are. @param {Bytes} bytes */
 export const escapeValue = (bytes) => escapeExcept(bytes, "\n\t");
 
-/** For display only: backslashes are not doubled, so JSON reads as usual. @param {Bytes} bytes */
-export const readable = (bytes) => escapeExcept(bytes, "\n\t\\");
+/** For display only: backslashes and ordinary text stay as they are, so JSON reads as usual. @param {Bytes} bytes */
+export const readable = (bytes) => escapeExcept(bytes, "\n\t\\", visibleUnlessOrdinary);
 
-/** Whether a text field shows and returns these bytes unchanged. It turns CRLF into LF. @param {Bytes} bytes */
+/** Whether `readable` escapes none of these bytes. @param {Bytes} bytes */
 export const isPlain = (bytes) => !/[^\t\n -~\x80-\xff]/.test(bytes) && toUtf8(readable(bytes)) === bytes;
+
+/** The text of these bytes, if a person can edit it without escapes. @param {Bytes} bytes */
+export function toText(bytes) {
+  const text = decoder.decode(toArray(bytes));
+  return toUtf8(text) === bytes && !UNEDITABLE.test(text) ? text : undefined;
+}
 
 /** The inverse of `escapeKey` and `escapeValue`. Throws on an unknown escape. @param {string} text */
 export function parseEscaped(text) {

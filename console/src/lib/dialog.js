@@ -9,12 +9,13 @@ import { button, explain, notice } from "./widgets.js";
  * @typedef {object} Options
  * @property {string} title
  * @property {Child} content
- * @property {string} action The label of the submit button.
+ * @property {string} [action] The label of the submit button. A dialog without one only informs.
  * @property {boolean} [isDestructive]
  * @property {AbortSignal} signal Closes the dialog.
- * @property {(closed: AbortSignal) => Promise<Child | void>} submit What it returns or throws is shown, and the
+ * @property {(closed: AbortSignal) => Promise<Child | void>} [submit] What it returns or throws is shown, and the
  *   dialog stays open.
  * @property {() => boolean} [hasChanges] Whether closing the dialog would lose what the user has typed.
+ * @property {() => void} [onCancel] Called after the user has closed the dialog without its action.
  */
 
 /**
@@ -38,15 +39,16 @@ export function resumeDraft(signal) {
 
 /** @param {Options} options */
 export function openDialog(options) {
-  const { title, content, action, isDestructive, signal, submit, hasChanges } = options;
+  const { title, content, action, isDestructive, signal, submit, hasChanges, onCancel } = options;
   if (signal.aborted) return;
   const link = location.hash;
   const problem = h("div.problem");
-  const cancel = button("Cancel", close);
+  const question = h("div.problem");
+  const cancel = button(action ? "Cancel" : "Close", discard);
   cancel.autofocus = Boolean(isDestructive);
   const confirm = h("button", { class: `button ${isDestructive ? "danger" : "primary"}` }, action);
-  const form = h("form", h("h2", title), content, problem, h("div.row.end", cancel, confirm));
-  const dialog = h("dialog", { "aria-label": title, onclose: close }, form);
+  const form = h("form", h("h2", title), content, problem, question, h("div.row.end", cancel, action && confirm));
+  const dialog = h("dialog", { "aria-label": title, onclose: interrupt }, form);
   const closed = new AbortController();
 
   function close() {
@@ -54,16 +56,45 @@ export function openDialog(options) {
     dialog.remove();
     closed.abort();
   }
+  function discard() {
+    close();
+    onCancel?.();
+  }
   function interrupt() {
+    if (closed.signal.aborted) return;
     if (hasChanges?.()) draft = { link, options };
     close();
   }
+  /** @param {Event} event */
+  function dismiss(event) {
+    event.preventDefault();
+    if (!hasChanges?.()) return discard();
+    const keep = button("Keep editing", () => {
+      show(question);
+      form.querySelector("textarea")?.focus();
+    });
+    show(
+      question,
+      notice("warn", h("div.row", "Your changes are not saved.", keep, button("Discard", discard, "caution"))),
+    );
+    keep.focus();
+  }
+  // A browser lets a page refuse only the first of several requests to close, so the key itself is handled too.
+  dialog.onkeydown = (event) => {
+    if (event.key === "Escape" && !event.isComposing) dismiss(event);
+  };
+  dialog.oncancel = (event) => {
+    // The same event of a file chooser bubbles.
+    if (event.target === dialog) dismiss(event);
+  };
+  addEventListener("beforeunload", (event) => hasChanges?.() && event.preventDefault(), { signal: closed.signal });
   form.onsubmit = async (event) => {
     event.preventDefault();
+    show(question);
     // A disabled button would lose the focus.
     if (confirm.ariaDisabled) return;
     confirm.ariaDisabled = "true";
-    const outcome = await submit(closed.signal).catch((error) => notice("bad", explain(error)));
+    const outcome = await submit?.(closed.signal).catch((error) => notice("bad", explain(error)));
     confirm.ariaDisabled = null;
     if (outcome) return show(problem, outcome);
     // The view may have been left before the answer came, or because of it.
