@@ -17,6 +17,9 @@ export function isJson(value) {
   }
 }
 
+/** Whether it also has no white space between its tokens. @param {Bytes} value */
+export const isCompactJson = (value) => isJson(value) && value.match(JSON_TOKEN)?.join("") === value.trimEnd();
+
 /**
  * Why `after` is not JSON, although `before` is. The reason can quote the value.
  *
