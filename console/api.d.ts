@@ -73,6 +73,7 @@ type Member = {
   id: Int64;
   name: string;
   client_urls?: string[];
+  is_learner?: boolean;
   observation?: Observation;
   error?: string;
   /** Absent if the member is unreachable. */

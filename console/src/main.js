@@ -18,6 +18,8 @@ import { askForLogin, completeLogin, pending } from "./login.js";
 
 const SURVEY_MILLISECONDS = 1000;
 const SURVEY_TIMEOUT_SECONDS = 5;
+/** A view that has failed for lack of a quorum is loaded again while there is a leader, at most this often. */
+const RETRY_MILLISECONDS = 5000;
 /** The diagnosis looks for a repeated cause in the same events, so this does not depend on the page. */
 const EVENT_SECONDS = 86_400;
 const PAGES = new Map([
@@ -31,10 +33,12 @@ const PAGES = new Map([
 
 const main = /** @type {HTMLElement} */ (document.getElementById("view"));
 let leave = new AbortController();
+let openedAt = 0;
 
 async function openPage() {
   leave.abort();
   leave = new AbortController();
+  openedAt = performance.now();
   const { signal } = leave;
   const { page, params } = currentRoute();
   const focused = main.contains(document.activeElement) && document.activeElement?.id;
@@ -90,7 +94,11 @@ async function accept(next) {
     await completeLogin();
     isStale = true;
   }
-  const shouldReload = isStale || (hasRecovered && main.querySelector(".state.bad"));
+  const mayRetry = next.diagnosis.leader && performance.now() - openedAt >= RETRY_MILLISECONDS;
+  const shouldReload =
+    isStale ||
+    (hasRecovered && main.querySelector(".state.bad")) ||
+    (mayRetry && main.querySelector("[data-needs-quorum]"));
   if (leave.signal.aborted || (shouldReload && !document.querySelector("dialog[open]"))) openPage();
   isStale = false;
 }

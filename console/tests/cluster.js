@@ -110,6 +110,12 @@ export async function startCluster({ tls = false } = {}) {
     return response.json();
   }
 
+  /** @param {string} name @param {NodeJS.Signals} kind */
+  function signal(name, kind) {
+    const pids = [...output.matchAll(new RegExp(` ${name} (?:restarted, pid )?(\\d+)[,\\n]`, "g"))];
+    process.kill(Number(pids.at(-1)?.[1]), kind);
+  }
+
   return {
     directory,
     origin,
@@ -141,11 +147,11 @@ export async function startCluster({ tls = false } = {}) {
       const statuses = await Promise.all(NAMES.map((name) => call("maintenance/status", {}, name)));
       return NAMES[statuses.findIndex((status) => status.leader === status.header.member_id)];
     },
+    signal,
     /** @param {string} name */
     async kill(name) {
-      const pids = [...output.matchAll(new RegExp(` ${name} (?:restarted, pid )?(\\d+)[,\\n]`, "g"))];
       const from = output.length;
-      process.kill(Number(pids.at(-1)?.[1]), "SIGKILL");
+      signal(name, "SIGKILL");
       killed.add(name);
       await printed(/restarts the exited members/, from);
     },

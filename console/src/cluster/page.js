@@ -15,9 +15,27 @@ import { prose, toneOf } from "./prose.js";
 import { keepRecords, PERIODS, timeline } from "./timeline.js";
 import { topology } from "./topology.js";
 
+/** The codes of the critical findings that the summary of a diagnosis tells already. */
+const SUMMARIZED = ["no-quorum", "no-leader", "unreachable", "no-answer", "two-histories", "other-history"];
+
+/** The worst that holds. An alarm matters more than who leads. @param {Diagnosis} diagnosis */
+function verdict({ summary = "", leader, findings = [] }) {
+  const worst = findings.find(({ code, severity }) => severity === "CRITICAL" && !SUMMARIZED.includes(code));
+  return leader && worst ? worst.summary : summary;
+}
+
+/** The diagnosis counts a voter that hangs as available, while another is connected to it. @param {Survey} survey */
+function availability({ members, diagnosis: { voters, quorum = 0, available = 0, spare } }) {
+  const { length: silent } = members.filter(({ is_learner, state, error }) => !is_learner && state && error);
+  const answering = `${available - silent} of ${plural(voters, "voter")} available`;
+  if (silent) return `${answering}, and ${silent} connected without answering; the quorum is ${quorum}.`;
+  if (available < quorum) return `${answering}; the quorum is ${quorum}. This member reaches too few to accept writes.`;
+  return `${answering}; the quorum is ${quorum}, with ${spare || "none"} to spare.`;
+}
+
 /** @param {Survey} survey */
 function headline(survey) {
-  const { summary = "", leader, voters, quorum = 0, available = 0, spare } = survey.diagnosis;
+  const { leader } = survey.diagnosis;
   const { tone } = health();
   return h(
     `section.card.headline.${tone}`,
@@ -25,13 +43,8 @@ function headline(survey) {
     icon(tone),
     h(
       "div.summary",
-      h("h2", { "aria-live": "polite" }, monitor.error ? "The state is unknown" : prose(summary)),
-      h(
-        "p.muted",
-        monitor.error ? `At ${clock(monitor.time)}: ` : "",
-        `${available} of ${plural(voters, "voter")} available; the quorum is ${quorum}`,
-        available >= quorum ? `, with ${spare || "none"} to spare.` : ". This member reaches too few to accept writes.",
-      ),
+      h("h2", { "aria-live": "polite" }, monitor.error ? "The state is unknown" : prose(verdict(survey.diagnosis))),
+      h("p.muted", monitor.error ? `At ${clock(monitor.time)}: ` : "", availability(survey)),
     ),
     facts({
       Leader: leader ? visible(leader) : "none",

@@ -86,7 +86,7 @@ export function explain(error) {
 export const failure = (error) =>
   h(
     "div.state.bad",
-    { role: "alert" },
+    { role: "alert", "data-needs-quorum": isUnavailable(error) },
     icon("bad"),
     h("strong", "This view cannot be loaded"),
     h("p", explain(error)),
