@@ -172,7 +172,7 @@ test("a search of values marks the match, stays below its prefix, and shows noth
   await cluster.put("/grep/config", `${"é".repeat(50)}x\nhost: hunter.example\n`);
   await cluster.put("/grep/hunter", "other");
   await cluster.put("/grep/secret", stored("secret"));
-  await cluster.put("/grep/unrelated", "Hunter");
+  await cluster.put("/grep/unrelated", "hunted");
   await cluster.put("/grep0", "hunter");
   const page = await open(t, "keys?prefix=/grep/");
   await page.getByRole("searchbox").fill("hunter");
@@ -278,4 +278,32 @@ test("live changes show nothing of a Secret", async (t) => {
   await sees(page, "Watching, 3 changes");
   const values = await page.locator("td:last-child").allTextContents();
   assert.deepEqual(values, ["ordinary", "(a Kubernetes object)", "(a Kubernetes object)"]);
+});
+
+test("a search of values ignores case, and a backslash needs no escape", async (t) => {
+  await cluster.put("/case/Zebra", "stripes");
+  await cluster.put("/case/city", "ZÜRICH");
+  await cluster.put("/case/json", '{"home":"C:\\\\Users"}');
+  await cluster.put("/case/C:\\Users\\new", "C:\\temp\\new");
+  const page = await open(t, "keys?prefix=/case/&search=zebra");
+  await follow(page, "search of keys and values");
+  await sees(page.locator("td"), /^Zebra$/);
+  /** @param {string} query */
+  async function search(query) {
+    await page.getByRole("searchbox").fill(query);
+    await page.keyboard.press("Enter");
+  }
+  for (const [query, match] of [
+    ["zürich", "ZÜRICH"],
+    ["c:\\temp\\new", "C:\\temp\\new"],
+    ["C:\\\\Users", "C:\\\\Users"],
+  ]) {
+    await search(query);
+    await sees(page.locator("mark"), match);
+  }
+
+  await page.goto(`${cluster.origin("m1")}/console/#/keys?prefix=/case/`);
+  await sees(page, "4 keys,");
+  await search("C:\\Users\\new");
+  await sees(page, "1 key,");
 });

@@ -9,6 +9,7 @@ import { decode, escapeKey, parseEscaped } from "../lib/bytes.js";
 import { h, show } from "../lib/dom.js";
 import { count, number, plural, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
+import { parseQuery, patternOf } from "../lib/query.js";
 import { go, keyLink, link, prefixLink, rangeLink } from "../lib/route.js";
 import * as ui from "../lib/widgets.js";
 import { createKey, deletePrefix } from "./edit.js";
@@ -55,7 +56,7 @@ const historyLink = ({ name, is_prefix }) =>
 
 /** @param {View} view @param {Bytes} prefix */
 async function usageTable({ params, signal }, prefix) {
-  const contains = parseEscaped(params.search ?? "");
+  const contains = parseQuery(params.search ?? "");
   const isHistory = params.sort === "history";
   const request = {
     prefix: btoa(prefix),
@@ -71,7 +72,9 @@ async function usageTable({ params, signal }, prefix) {
   if (!rows && isHistory) return ui.empty("clock", "No old versions", "A compaction would free no space here.");
   const whole = contains.startsWith(prefix) ? contains : prefix + contains;
   const history = h("a", { href: keyLink(whole, "history") }, "history of ", ui.keyName(whole));
-  if (!rows && contains) return ui.empty("search", "No key matches", "If the key was deleted, see the ", history, ".");
+  const anyCase = h("a", { href: link("keys", { ...params, start: "", values: "1" }) }, "search of keys and values");
+  const hints = ["This search is case-sensitive, unlike the ", anyCase, ". For a deleted key, see the ", history, "."];
+  if (!rows && contains) return ui.empty("search", "No key matches", hints);
   if (!rows) return ui.empty("key", "No keys", prefix ? "No key has this prefix." : "Create the first one.");
   const cells = rows.map((row) => [
     entry(decode(row.name), prefix, row.is_prefix, isHistory ? historyLink(row) : undefined),
@@ -85,23 +88,19 @@ async function usageTable({ params, signal }, prefix) {
   const summary = request.largest_first && omitted ? `${sums}; ${plural(omitted, "smaller row")} omitted` : sums;
   return [
     ui.table(["Name", ">Keys", ">Versions", ">Size", "Share"], cells),
-    keyPager(
-      [summary, contains && h("span", ". For a deleted key, see the ", history, ".")],
-      params,
-      request.largest_first ? undefined : next,
-    ),
+    keyPager([summary, contains && h("span", ". ", hints)], params, request.largest_first ? undefined : next),
   ];
 }
 
 /** @param {View} view @param {Bytes} prefix */
 async function matchTable({ params, signal }, prefix) {
-  const [text, start] = [parseEscaped(params.search ?? ""), parseEscaped(params.start ?? "")];
-  const { matches, searched, next } = await searchValues(prefix, text, start, signal);
+  const [pattern, start] = [patternOf(params.search ?? ""), parseEscaped(params.start ?? "")];
+  const { matches, searched, next } = await searchValues(prefix, pattern, start, signal);
   const rows = matches.map(({ key, excerpt }) => [entry(key, prefix), excerpt]);
   const summary = `${plural(rows.length, "match", "matches")} in ${plural(searched, "key")}.`;
   const title = next || start ? "No match in this part of the keys" : "No key or value matches";
   return [
-    rows.length ? ui.table(["Name", "Value"], rows) : ui.empty("search", title, "The search is case-sensitive."),
+    rows.length ? ui.table(["Name", "Value"], rows) : ui.empty("search", title),
     keyPager([summary, next && " More keys remain; Next searches them."], params, next && btoa(next)),
   ];
 }
@@ -128,13 +127,11 @@ async function rangePage({ root, params, signal }) {
 /** @param {View["params"]} params */
 function toolbar({ prefix, search, sort, values }) {
   const label = prefix ? "Search below this prefix" : "Search all keys";
-  const input = h("input", { id: "search", type: "search", value: search, placeholder: label, "aria-label": label });
-  const inValues = h("input", { id: "values", type: "checkbox", checked: Boolean(values), onchange: onsubmit });
-  /** @param {Event} event */
-  function onsubmit(event) {
-    event.preventDefault();
-    go(link("keys", { prefix, search: input.value, sort, values: inValues.checked ? "1" : "" }));
-  }
+  const inValues = h("input", { id: "values", type: "checkbox", checked: Boolean(values) });
+  const form = ui.searchForm(label, search, (search) =>
+    go(link("keys", { prefix, search, sort, values: inValues.checked ? "1" : "" })),
+  );
+  inValues.onchange = () => form.requestSubmit();
   const orders = {
     Name: link("keys", { prefix, search }),
     Size: link("keys", { prefix, search, sort: "size" }),
@@ -143,7 +140,7 @@ function toolbar({ prefix, search, sort, values }) {
   const order = sort === "history" ? "Old versions" : sort === "size" ? "Size" : "Name";
   return h(
     "header",
-    h("form.search", { role: "search", onsubmit }, icon("search"), input, h("kbd", "/")),
+    form,
     h("label.row.muted.search-option", inValues, "Search values too"),
     !(values && search) && h("div.row.muted", "Sort by", ui.choices("switch", order, orders)),
   );

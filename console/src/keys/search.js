@@ -1,6 +1,6 @@
 // Searches the keys and values below a prefix. The page reads the values, so each step of a search is bounded.
 
-import { escapeKey, readable } from "../lib/bytes.js";
+import { readable } from "../lib/bytes.js";
 import { h } from "../lib/dom.js";
 import { cut } from "../lib/format.js";
 import { mayBeObject } from "./kubernetes.js";
@@ -17,12 +17,13 @@ const MATCH_LENGTH_MAX = 120;
 /** @param {Bytes} bytes */
 const oneLine = (bytes) => readable(bytes.replace(/[\t\n\r ]+/g, " "));
 
-/** The first occurrence with its surroundings. @param {Bytes} value @param {Bytes} text */
-function excerpt(value, text) {
-  const start = value.indexOf(text);
-  if (start < 0) return h("span.muted", "Only the key matches.");
+/** The first occurrence with its surroundings. @param {Bytes} value @param {RegExp} pattern */
+function excerpt(value, pattern) {
+  const match = pattern.exec(value);
+  if (!match) return h("span.muted", "Only the key matches.");
   if (mayBeObject(value)) return h("span.muted", "A Kubernetes object matches. It may be a Secret, and is not shown.");
 
+  const { 0: text, index: start } = match;
   const end = start + text.length;
   const [from, to] = [Math.max(0, start - CONTEXT_BYTES), end + CONTEXT_BYTES];
   // A cut must not leave a part of a UTF-8 sequence.
@@ -32,7 +33,7 @@ function excerpt(value, text) {
     "span.name",
     from > 0 && "…",
     oneLine(before),
-    h("mark", cut(escapeKey(text), MATCH_LENGTH_MAX)),
+    h("mark", cut(oneLine(text), MATCH_LENGTH_MAX)),
     oneLine(after),
     end + after.length < value.length && "…",
   );
@@ -41,17 +42,17 @@ function excerpt(value, text) {
 /**
  * Searches from `start` until a limit is reached. `next` is then the key at which to continue.
  *
- * @param {Bytes} prefix @param {Bytes} text @param {Bytes} start @param {AbortSignal} signal
+ * @param {Bytes} prefix @param {RegExp} pattern @param {Bytes} start @param {AbortSignal} signal
  * @returns {Promise<{ matches: Match[], searched: number, next?: Bytes }>}
  */
-export async function searchValues(prefix, text, start, signal) {
+export async function searchValues(prefix, pattern, start, signal) {
   /** @type {Match[]} */
   const matches = [];
   let [searched, bytes] = [0, 0];
   for await (const { stored, next } of scan(prefix, signal, { start, serializable: true })) {
     for (const { key, value } of stored) {
       if (matches.length === MATCHES_MAX) return { matches, searched, next: key };
-      if (key.includes(text) || value.includes(text)) matches.push({ key, excerpt: excerpt(value, text) });
+      if (pattern.test(key) || pattern.test(value)) matches.push({ key, excerpt: excerpt(value, pattern) });
       searched++;
     }
     bytes += bytesOf(stored);

@@ -31,7 +31,7 @@ export const toArray = (bytes) => Uint8Array.from(bytes, (byte) => byte.charCode
 export const hex = (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0");
 
 /** @param {Bytes} bytes */
-const hexEscapes = (bytes) => Array.from(bytes, (byte) => `\\x${hex(byte)}`).join("");
+export const hexEscapes = (bytes) => Array.from(bytes, (byte) => `\\x${hex(byte)}`).join("");
 
 /** @param {string} text @returns {Bytes} */
 export const toUtf8 = (text) =>

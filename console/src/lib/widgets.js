@@ -61,6 +61,21 @@ export function choices(kind, current, links) {
   return h(`div.${kind}`, anchors);
 }
 
+/**
+ * The key `/` moves the focus to it.
+ *
+ * @param {string} label @param {string | undefined} value @param {(text: string) => void} onSearch
+ */
+export function searchForm(label, value, onSearch) {
+  const input = h("input", { id: "search", type: "search", value, placeholder: label, "aria-label": label });
+  /** @param {Event} event */
+  function onsubmit(event) {
+    event.preventDefault();
+    onSearch(input.value);
+  }
+  return h("form.search", { role: "search", onsubmit }, icon("search"), input, h("kbd", "/"));
+}
+
 /** @param {Child} summary @param {Record<string, string | false | undefined>} links By label. */
 export function pager(summary, links, id = "page") {
   const anchors = Object.entries(links).map(([label, href]) =>
