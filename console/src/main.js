@@ -7,7 +7,7 @@ import { clusterPage } from "./cluster/page.js";
 import { drawFrame } from "./frame.js";
 import { keyPage } from "./keys/key.js";
 import { keysPage } from "./keys/list.js";
-import { leasesPage } from "./leases.js";
+import { leasesPage } from "./leases/page.js";
 import { call, isDenied, messageOf, needsLogin, poll } from "./lib/api.js";
 import { forgetDraft, resumeDraft } from "./lib/dialog.js";
 import { h, show } from "./lib/dom.js";

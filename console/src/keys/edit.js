@@ -1,6 +1,6 @@
 // The dialogs that change keys. Each change is one transaction, which fails if its keys are not as the user saw them.
 
-import { hasEnded } from "../leases.js";
+import { hasEnded } from "../leases/lease.js";
 import { call } from "../lib/api.js";
 import { decode, escapeKey, parseEscaped, prefixRange, shellWord } from "../lib/bytes.js";
 import { field, openDialog } from "../lib/dialog.js";

@@ -1,6 +1,6 @@
 // The page of one key: its metadata, and its value or its history.
 
-import { leaseAnchor } from "../leases.js";
+import { leaseAnchor } from "../leases/lease.js";
 import { call } from "../lib/api.js";
 import { decode, escapeKey, parseEscaped } from "../lib/bytes.js";
 import { h, show } from "../lib/dom.js";
