@@ -117,6 +117,32 @@ test("the history of a key with many versions has the latest 50", async (t) => {
   assert.equal(await region(page, "Revisions").getByRole("link").count(), 50);
 });
 
+test("a link to a revision beyond the latest 50 changes shows that revision, or says why not", async (t) => {
+  const absent = await cluster.put("/unrelated", "1");
+  await cluster.put("/old", "first");
+  const second = await cluster.put("/old", "second");
+  const unchanged = await cluster.put("/unrelated", "2");
+  const deletion = (await cluster.call("kv/deleterange", { key: btoa("/old") })).header.revision;
+  for (let version = 1; version <= 55; version++) await cluster.put("/old", `version ${version}`);
+  const page = await open(t, `key?name=/old&tab=history&revision=${second}`);
+  await region(page, `Revision ${second}`).waitFor();
+  assert.deepEqual(await page.locator("del, ins").allTextContents(), ["first", "second"]);
+
+  for (const [revision, text] of [
+    [unchanged, `The key did not change at revision ${unchanged}.`],
+    [deletion, "Restore the deleted value"],
+    [absent, "The key did not exist then."],
+    ["999999", "future revision"],
+    ["-1", "A revision is a positive number."],
+  ]) {
+    await page.goto(`${cluster.origin("m1")}/console/#/key?name=/old&revision=${revision}`);
+    await sees(page, text);
+  }
+  await cluster.call("kv/compaction", { revision: deletion });
+  await page.goto(`${cluster.origin("m1")}/console/#/key?name=/old&revision=${second}`);
+  await sees(page, "required revision has been compacted");
+});
+
 test("the history begins with the version that a compaction kept", async (t) => {
   await cluster.put("/compacted", "gone");
   await cluster.put("/compacted", "kept");

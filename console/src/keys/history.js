@@ -1,11 +1,11 @@
 // The versions of a key since the last compaction, with their differences. A watch from an old revision delivers them.
 
 import { call, messageOf, watch } from "../lib/api.js";
-import { decode, escapeKey } from "../lib/bytes.js";
+import { decode, escapeKey, visible } from "../lib/bytes.js";
 import { h, patch } from "../lib/dom.js";
 import { count, number, size } from "../lib/format.js";
 import { link } from "../lib/route.js";
-import { badge, button, card, empty, failure, loading } from "../lib/widgets.js";
+import { badge, button, card, empty, explain, failure, loading, notice } from "../lib/widgets.js";
 import { diffView } from "./diff.js";
 import { revertKey } from "./edit.js";
 
@@ -15,6 +15,7 @@ const ATTEMPTS_MAX = 5;
 const SEARCH_MILLISECONDS = 30_000;
 const DRAW_MILLISECONDS = 200;
 
+/** @typedef {{ change: Change, before?: Change }} Step A change, and the one before it if that is known. */
 /** @typedef {{ changes: Change[], compacted?: Int64, isCut?: boolean }} History The oldest change is first. */
 
 /** @param {Base64} key @param {Int64 | number} revision @param {AbortSignal} signal */
@@ -64,6 +65,22 @@ async function search(history, key, current, signal) {
   throw new Error("The history was compacted repeatedly during the search.");
 }
 
+/**
+ * The change that was the key's latest at a revision. Of the deletions, it finds only one at that very revision.
+ *
+ * @param {Base64} key @param {string} revision @param {AbortSignal} signal
+ * @returns {Promise<Step>}
+ */
+async function stepAt(key, revision, signal) {
+  if (!/^[1-9]\d{0,14}$/.test(revision)) throw new Error("A revision is a positive number.");
+  const kv = await readAt(key, revision, signal);
+  // The revision 0 stands for the latest one.
+  const earlier = Math.max(1, number(kv?.mod_revision ?? revision) - 1);
+  const old = await readAt(key, earlier, signal).catch(ignoreCompaction);
+  if (!kv && !old) throw new Error("The key did not exist then.");
+  return { change: kv ? { kv } : { type: "DELETE", kv: { key, mod_revision: revision } }, before: old && { kv: old } };
+}
+
 /** What happened, as a badge. @param {Change} change */
 export function changeBadge({ type, kv }) {
   if (type === "DELETE") return badge("bad", "deleted");
@@ -73,11 +90,10 @@ export function changeBadge({ type, kv }) {
 /**
  * The difference that one change made.
  *
- * @param {Change[]} changes @param {Change} change @param {KeyValue | undefined} current @param {AbortSignal} signal
+ * @param {Step} step @param {KeyValue | undefined} current @param {AbortSignal} signal
  */
-function details(changes, change, current, signal) {
+function details({ change, before }, current, signal) {
   const { type, kv } = change;
-  const before = changes[changes.indexOf(change) - 1];
   // Reverting a deletion restores the version before it.
   const target = type === "DELETE" ? before?.kv : kv;
   const action =
@@ -92,6 +108,22 @@ function details(changes, change, current, signal) {
 }
 
 /**
+ * A revision that the list of changes lacks, or the reason why it cannot be shown.
+ *
+ * @param {Base64} key @param {string} revision @param {KeyValue | undefined} current @param {AbortSignal} signal
+ */
+async function unlisted(key, revision, current, signal) {
+  try {
+    const step = await stepAt(key, revision, signal);
+    const isEarlier = step.change.kv.mod_revision !== revision;
+    const note = `The key did not change at revision ${count(revision)}. This is the version that it had then.`;
+    return h("div.page", isEarlier && notice("info", note), details(step, current, signal));
+  } catch (error) {
+    return h("div.card", empty("clock", `Revision ${visible(revision)} cannot be shown`, explain(error)));
+  }
+}
+
+/**
  * @param {Bytes} key
  * @param {KeyValue | undefined} current
  * @param {string | undefined} revision The selected change. The default is the latest.
@@ -101,15 +133,16 @@ export function historyView(key, current, revision, signal) {
   const root = h("div", loading());
   /** @type {History} */
   const history = { changes: [] };
+  const selectedChange = () => history.changes.findLast(({ kv }) => !revision || kv.mod_revision === revision);
 
-  /** @param {string} status */
-  function draw(status) {
+  /** @param {string} status @param {Node} otherwise Stands for a selected revision that is not in the list. */
+  function draw(status, otherwise = h("div.card", loading())) {
     const { changes, compacted, isCut } = history;
-    const selected = changes.find(({ kv }) => kv.mod_revision === revision) ?? changes.at(-1);
+    const selected = selectedChange();
     const limit = isCut
       ? `Only the latest ${VERSIONS_MAX} changes are shown. `
       : compacted && `Changes before revision ${count(compacted)} are compacted. `;
-    if (!selected) return patch(root, h("div.card", empty("clock", "No versions found", limit, status)));
+    if (!selected && !revision) return patch(root, h("div.card", empty("clock", "No versions found", limit, status)));
     const items = changes.toReversed().map((change) => {
       const { mod_revision, value } = change.kv;
       const href = link("key", { name: escapeKey(key), tab: "history", revision: mod_revision });
@@ -119,7 +152,8 @@ export function historyView(key, current, revision, signal) {
     });
     const footer = (limit || status) && h("footer.muted", limit, status);
     const versions = card("Revisions", "", h("ol.versions", items), footer);
-    patch(root, h("div.history", versions, details(changes, selected, current, signal)));
+    const step = selected && { change: selected, before: changes[changes.indexOf(selected) - 1] };
+    patch(root, h("div.history", versions, step ? details(step, current, signal) : otherwise));
   }
 
   /** @type {Change[] | undefined} */
@@ -128,12 +162,20 @@ export function historyView(key, current, revision, signal) {
     if (drawn !== history.changes && (!current || history.changes.length)) draw("The search continues…");
     drawn = history.changes;
   }, DRAW_MILLISECONDS);
-  const timeout = AbortSignal.timeout(SEARCH_MILLISECONDS);
-  search(history, btoa(key), current, AbortSignal.any([signal, timeout]))
-    .then(
-      () => draw(""),
-      (error) => (timeout.aborted ? draw("The search ended after 30 seconds.") : patch(root, failure(error))),
-    )
+
+  async function load() {
+    const timeout = AbortSignal.timeout(SEARCH_MILLISECONDS);
+    let status = "";
+    try {
+      await search(history, btoa(key), current, AbortSignal.any([signal, timeout]));
+    } catch (error) {
+      if (!timeout.aborted) throw error;
+      status = "The search ended after 30 seconds.";
+    }
+    draw(status, revision && !selectedChange() ? await unlisted(btoa(key), revision, current, signal) : undefined);
+  }
+  load()
+    .catch((error) => patch(root, failure(error)))
     .then(() => {
       clearInterval(timer);
       // The user chose this revision, and continues from it with the keyboard.

@@ -54,7 +54,7 @@ export async function keyPage({ root, params, signal }) {
   const decoding = mayBeObject(value)
     ? await decodeObject({ key, value }, {}, signal).catch(() => undefined)
     : undefined;
-  const isHistory = params.tab === "history";
+  const isHistory = params.tab === "history" || Boolean(params.revision);
   const tabs = { Value: keyLink(key), History: keyLink(key, "history") };
   const absent = empty(
     "key",
