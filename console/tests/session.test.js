@@ -156,6 +156,21 @@ test("the report of an upload is not shown to the next user", async (t) => {
   assert.equal(await page.getByText("The upload has changed").count(), 0);
 });
 
+test("the pages that a user has visited are not linked for the next one", async (t) => {
+  const lines = Array.from({ length: 201 }, (_, index) => `  /paged/${1000 + index}: 1\n`);
+  await writeFile(join(cluster.directory, "paged.yaml"), `keys:\n${lines.join("")}`);
+  await asRoot(`load --yes ${join(cluster.directory, "paged.yaml")}`);
+  const page = await openAs(t, "fay", "keys?prefix=/paged/");
+  for (const first of ["1100", "1200"]) {
+    await follow(page, "Next");
+    await sees(page.locator("tbody"), first);
+  }
+  await changePassword("fay");
+  await logIn(page, "root", "root-password");
+  await sees(page.locator("tbody"), "1200");
+  assert.doesNotMatch(await page.content(), /paged\/1100/);
+});
+
 test("the login form goes when authentication is turned off, and the page when it is turned on", async (t) => {
   const page = await open(t, "keys?prefix=/private/");
   await loginForm(page).waitFor();

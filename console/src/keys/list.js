@@ -11,6 +11,7 @@ import { count, number, plural, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { parseQuery, patternOf } from "../lib/query.js";
 import { go, keyLink, link, prefixLink, rangeLink } from "../lib/route.js";
+import { onSessionEnd } from "../lib/session.js";
 import * as ui from "../lib/widgets.js";
 import { createKey, deletePrefix } from "./edit.js";
 import { liveChanges } from "./live.js";
@@ -24,6 +25,8 @@ const PAGES_REMEMBERED_MAX = 1000;
 
 /** The server pages only forward. This maps each page's link to the one before. @type {Map<string, string>} */
 const previousPages = new Map();
+// The links contain keys.
+onSessionEnd(() => previousPages.clear());
 /**
  * It stays until another prefix or user has the page, because a reconnection or a login draws the page again.
  *
