@@ -110,15 +110,19 @@ test("Escape asks before it discards a text, however often it is pressed", async
   await sees(page, "Your changes are not saved.");
 });
 
-test("Forward returns the text that Back has left", async (t) => {
+test("Forward returns the text that Back has left, with the conflict that it would override", async (t) => {
   await cluster.put("/back/key", "old");
   const page = await open(t, "keys?prefix=/back/");
   await follow(page, "key");
   await press(page, "Edit");
   await editor(page).fill("new");
+  await cluster.put("/back/key", "theirs");
+  await press(page, "Save");
+  await sees(page, "Conflict");
   await page.goBack();
   await page.locator("dialog").waitFor({ state: "detached" });
   await page.goForward();
+  await sees(page, "Conflict");
   await confirm(page, "Save");
   await sees(region(page, "Value"), "new");
   assert.equal(await page.locator("dialog").count(), 0);

@@ -20,8 +20,9 @@ import { button, explain, notice } from "./widgets.js";
 
 /**
  * The latest dialog that was closed with its view, although it had changes. It is not part of the document.
+ * Its problem is kept too, because the next submit may override that.
  *
- * @type {{ link: string, options: Options } | undefined}
+ * @type {{ link: string, options: Options, problem: HTMLElement } | undefined}
  */
 let draft;
 
@@ -32,17 +33,16 @@ export function forgetDraft() {
 /** Opens that dialog again if this is its view. @param {AbortSignal} signal */
 export function resumeDraft(signal) {
   if (draft?.link !== location.hash) return;
-  const { options } = draft;
+  const { options, problem } = draft;
   forgetDraft();
-  openDialog({ ...options, signal });
+  openDialog({ ...options, signal }, problem);
 }
 
-/** @param {Options} options */
-export function openDialog(options) {
+/** @param {Options} options @param {HTMLElement} problem */
+export function openDialog(options, problem = h("div.problem")) {
   const { title, content, action, isDestructive, signal, submit, hasChanges, onCancel } = options;
   if (signal.aborted) return;
   const link = location.hash;
-  const problem = h("div.problem");
   const question = h("div.problem");
   const cancel = button(action ? "Cancel" : "Close", discard);
   cancel.autofocus = Boolean(isDestructive);
@@ -62,7 +62,7 @@ export function openDialog(options) {
   }
   function interrupt() {
     if (closed.signal.aborted) return;
-    if (hasChanges?.()) draft = { link, options };
+    if (hasChanges?.()) draft = { link, options, problem };
     close();
   }
   /** @param {Event} event */
