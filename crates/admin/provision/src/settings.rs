@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+/// The server's limit. The parser needs up to 50 times the size of a file.
+const FILE_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of nested lists and mappings.
 const DEPTH_MAX: usize = 100;
 /// The maximum size of all that aliases repeat.
@@ -36,6 +38,11 @@ impl Settings {
 
     /// Like the server, this adds the spaces that YAML requires and Go's parser does not.
     pub fn parse(path: &Path, mut text: String) -> Result<Settings> {
+        if text.len() > FILE_BYTES_MAX {
+            let reason = "it is larger than 1 MiB, which no member reads; remove what is not a setting".to_owned();
+            return Err(Error::Yaml { path: path.to_owned(), reason });
+        }
+
         let bytes_max = text.len() + SPACES_MAX;
         let (root, masked) = loop {
             let mut reader = Reader::new(&text);

@@ -14,6 +14,7 @@ pub(crate) struct Json<'a> {
     /// The objects and arrays that have begun, with the innermost one last.
     open: Vec<Collection>,
     has_document: bool,
+    has_binary: bool,
 }
 
 struct Collection {
@@ -24,7 +25,7 @@ struct Collection {
 
 impl<'a> Json<'a> {
     pub fn new(text: Text<'a>) -> Json<'a> {
-        Json { text, open: Vec::new(), has_document: false }
+        Json { text, open: Vec::new(), has_document: false, has_binary: false }
     }
 
     fn token(&mut self) -> Result<(Token, usize)> {
@@ -97,6 +98,7 @@ impl<'a> Json<'a> {
         let invalid =
             "a string has a tab, half a surrogate pair or an unknown escape; write \\t for a tab and \\\\ for \\";
         let text: String = serde_json::from_str(&quoted).map_err(|_| self.error(invalid))?;
+        self.has_binary |= text.starts_with(BINARY);
         match text.strip_prefix(BINARY) {
             Some(encoded) => base64(encoded.as_bytes(), self.line()).map(Token::Scalar),
             None => Ok(Token::Scalar(text.into())),
@@ -148,5 +150,9 @@ impl Tokens for Json<'_> {
         self.text.check()?;
         self.text.end_token();
         token
+    }
+
+    fn has_binary(&self) -> bool {
+        self.has_binary
     }
 }

@@ -7,6 +7,7 @@
 //!   /app/port: "8080"
 //! leased:
 //!   /app/leader: web-1
+//! binary: true
 //! complete: true
 //! ```
 //!
@@ -17,7 +18,6 @@
 mod entries;
 mod error;
 mod file;
-mod flow;
 mod json;
 mod range_response;
 mod read;
@@ -25,11 +25,11 @@ mod read;
 mod tests;
 mod text;
 mod token;
+mod unparsed;
 mod write;
 mod yaml;
 
 pub use entries::{Entries, Entry};
 pub use error::Error;
 pub use file::{File, Incomplete};
-pub use flow::check_memory;
 pub use write::{Format, Writer};

@@ -14,6 +14,9 @@ use crate::yaml::Yaml;
 const NO_MAPPING: &str = "the file must begin with `keys:` or `prefix:` and a space or a line break, or with the `{` \
                           of JSON, which has no comments";
 
+const NO_TAG: &str = "the file has lost its tags !!binary, as it does in yq, so base64 would be loaded as text. Use a \
+                      dump in JSON with such tools. If you have removed all binary values, remove this line too";
+
 impl File {
     /// Reads to the end of the input. It is JSON if it begins with a brace, and otherwise YAML.
     pub fn read(input: &mut dyn Read) -> Result<File> {
@@ -63,23 +66,23 @@ fn read_document(tokens: &mut dyn Tokens, needs_marker: bool) -> Result<File> {
 
     let mut file = File::default();
     let mut response = None;
+    let mut binary_line = None;
     let mut fields: Vec<Vec<u8>> = Vec::new();
     let has = |fields: &[Vec<u8>], field: &[u8]| fields.iter().any(|seen| seen == field);
     while let Some((field, line)) = tokens.name()? {
         let is_of_response = range_response::FIELDS.contains(&&field[..]);
         match &field[..] {
             _ if has(&fields, &field) => return Err(Error::new(line, format!("{} occurs twice", name(&field)))),
-            _ if needs_marker && has(&fields, b"complete") => {
-                return Err(Error::new(line, "`complete: true` must be the last line; move it to the end"));
-            }
             _ if !fields.is_empty() && is_of_response != response.is_some() => return Err(unknown(&field, line)),
             _ if is_of_response && !needs_marker => {
                 response.get_or_insert_with(RangeResponse::default).read(tokens, &field, line)?;
             }
             b"prefix" => file.prefix = Some(tokens.value(&field, line)?),
             b"keys" | b"leased" => read_entries(tokens, &field, line, &mut file.entries)?,
+            b"binary" if is_true(tokens, &field, line) => binary_line = Some(line),
+            b"binary" => return Err(Error::new(line, "this line must be `binary: true`; add keys above it")),
             // A key that is appended to the file continues this value.
-            b"complete" if tokens.value(&field, line).is_ok_and(|value| value.eq_ignore_ascii_case(b"true")) => {}
+            b"complete" if is_true(tokens, &field, line) => {}
             b"complete" => return Err(Error::new(line, "the last line must be `complete: true`; add keys above it")),
             _ => return Err(unknown(&field, line)),
         }
@@ -90,6 +93,13 @@ fn read_document(tokens: &mut dyn Tokens, needs_marker: bool) -> Result<File> {
     if let Some(response) = response {
         return response.finish();
     }
+    // Tools that sort the fields put `prefix` last.
+    if needs_marker
+        && has(&fields, b"complete")
+        && !matches!(fields.last().map(|it| &it[..]), Some(b"complete" | b"prefix"))
+    {
+        return Err(Error::new(last_line, "the file may be cut off; if it is whole, move `complete: true` to its end"));
+    }
     if needs_marker && !has(&fields, b"complete") {
         // The last value of a dump that is cut off may be cut off too, so it is not even loaded without pruning.
         if file.prefix.is_some() {
@@ -97,10 +107,19 @@ fn read_document(tokens: &mut dyn Tokens, needs_marker: bool) -> Result<File> {
         }
         file.incomplete = Some(Incomplete::Unmarked);
     }
+    if let Some(line) = binary_line
+        && !tokens.has_binary()
+    {
+        return Err(Error::new(line, NO_TAG));
+    }
     if !has(&fields, b"keys") && !has(&fields, b"leased") {
         return Err(Error::new(1, "the file has no field `keys`"));
     }
     Ok(file)
+}
+
+fn is_true(tokens: &mut dyn Tokens, field: &[u8], line: usize) -> bool {
+    tokens.value(field, line).is_ok_and(|value| value.eq_ignore_ascii_case(b"true"))
 }
 
 fn unknown(field: &[u8], line: usize) -> Error {

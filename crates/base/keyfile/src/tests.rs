@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::unparsed::COLLECTION_BYTES_MAX;
 use crate::{Error, File, Format, Incomplete, Writer};
 
 fn read(text: impl AsRef<[u8]>) -> Result<File, Error> {
@@ -34,7 +35,7 @@ fn example(format: Format) -> String {
 #[test]
 fn the_layout_of_both_formats() {
     let yaml = "prefix: /a/\nkeys:\n  /a/b: \"no\"\n  /a/d: |\n    größe\n\n      x\n  \
-                !!binary L2Ev/w==: !!binary AA==\nleased:\n  /a/c: me\ncomplete: true\n";
+                !!binary L2Ev/w==: !!binary AA==\nleased:\n  /a/c: me\nbinary: true\ncomplete: true\n";
     assert_eq!(example(Format::Yaml), yaml);
     let json = r#"{
   "prefix": "/a/",
@@ -154,7 +155,7 @@ fn yaml_that_may_mean_something_else_is_refused_with_its_line() {
         }
     }
     assert_refused("keys:\n  a: 1\nleased:\n  a: 1\n", 4, "also in line 2");
-    assert_refused("complete: true\nkeys:\n  a: 1\n", 2, "must be the last line");
+    assert_refused("complete: true\nkeys:\n  a: 1\n", 4, "move `complete: true` to its end");
     assert_refused("prefix: /a/\nkeys:\n  /b: 1\ncomplete: true\n", 3, "does not begin with");
     assert_refused("/a/b\nvalue\n", 1, "must begin with");
     assert_refused("# nothing\n", 1, "empty");
@@ -234,4 +235,53 @@ fn json_is_written_without_escapes() {
     let mut writer = Writer::new(Format::Yaml, b"a");
     writer.add(b"a", br#"{"b": "\n"}"#, false);
     assert!(writer.finish().contains(r#"a: '{"b": "\n"}'"#));
+}
+
+/// The entries of a file, with their leases.
+fn entries(text: &str) -> Vec<(Vec<u8>, Vec<u8>, bool)> {
+    let file = read(text).unwrap_or_else(|error| panic!("{error} in {text:?}"));
+    assert_eq!((file.prefix.as_deref(), file.incomplete), (Some(&b"/a/"[..]), None));
+    file.entries.iter().map(|entry| (entry.key.to_vec(), entry.value.to_vec(), entry.is_leased)).collect()
+}
+
+#[test]
+fn a_dump_means_the_same_after_other_tools_or_is_refused() {
+    let dump = include_str!("../testdata/dump.yaml");
+    let sorted = include_str!("../testdata/pyyaml.yaml");
+    assert_eq!(entries(sorted), entries(dump));
+    assert_eq!(entries(include_str!("../testdata/dump-f1e07505.yaml")), entries(dump));
+
+    for without_tags in [include_str!("../testdata/yq.yaml"), include_str!("../testdata/yq.json")] {
+        assert!(read(without_tags).unwrap_err().message.contains("lost its tags"));
+    }
+    for length in sorted.find("keys:").unwrap()..sorted.find("prefix: /").unwrap() {
+        assert!(read(&sorted.as_bytes()[..length]).is_err(), "{length} bytes");
+    }
+}
+
+#[test]
+fn lines_that_a_person_has_ended_are_not_joined() {
+    let line = "A".repeat(64);
+    for quote in ["", "'", "\""] {
+        let pem = format!("keys:\n  a: {quote}-----BEGIN X-----\n    {line}\n    -----END X-----{quote}\n");
+        assert_refused(pem, 2, "continues on the next line");
+        assert_eq!(pairs(&format!("keys:\n  ä: {quote}{line} x\n    y{quote}\n")), format!("ä={line} x y"));
+    }
+    assert_refused("keys:\n  a: x\n\n    b:1\n", 2, "continues on the next line");
+}
+
+#[test]
+fn a_long_collection_is_refused_before_its_end_and_a_long_scalar_is_not() {
+    let list = format!("[{}]", "ä,".repeat(COLLECTION_BYTES_MAX));
+    for (before, line) in [("", 1), ("keys:\n  a: b\n  ", 3), ("\u{feff}# [\r\nkeys:\r\n  \"ä\" ", 3), ("keys: { ", 1)]
+    {
+        let text = format!("{before}{list}");
+        let mut unread = text.as_bytes();
+        let error = File::read(&mut unread).unwrap_err();
+        assert!(error.line == line && error.message.contains("more than 256 KiB"), "{error}");
+        assert!(unread.len() > list.len() / 2);
+    }
+
+    let scalars = format!("keys:\n  a: '{list}'\n  b: |-\n    {list}\n  c: x{list}\n  ? \"{list}\"\n  : d\n");
+    assert_eq!(pairs(&scalars), format!("{list}=d|a={list}|b={list}|c=x{list}"));
 }

@@ -26,6 +26,9 @@ pub(crate) trait Tokens {
     /// The next token and its line.
     fn next(&mut self) -> Result<(Token, usize)>;
 
+    /// Whether a token so far was written in base64.
+    fn has_binary(&self) -> bool;
+
     /// The next name in a mapping and its line, or `None` at the end of the mapping.
     fn name(&mut self) -> Result<Option<(Vec<u8>, usize)>> {
         match self.next()? {

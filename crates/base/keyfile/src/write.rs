@@ -23,6 +23,8 @@ pub struct Writer {
     keys: Section,
     /// These entries follow all others, so their text is kept until the end.
     leased: Section,
+    /// Some tools drop the tags of YAML. A field then shows that they are missing.
+    has_binary: bool,
 }
 
 struct Section {
@@ -40,7 +42,7 @@ impl Writer {
             }
         };
         let section = |text| Section { text, is_empty: true };
-        Writer { format, keys: section(keys), leased: section(leased.to_owned()) }
+        Writer { format, keys: section(keys), leased: section(leased.to_owned()), has_binary: text(prefix).is_none() }
     }
 
     /// Adds an entry. The caller adds keys in order, and only those with the prefix.
@@ -54,6 +56,7 @@ impl Writer {
             }
         }
         section.is_empty = false;
+        self.has_binary |= text(key).is_none() || text(value).is_none();
     }
 
     /// Takes the next piece, if it has at least this length.
@@ -64,6 +67,7 @@ impl Writer {
     /// The last piece.
     pub fn finish(self) -> String {
         let (empty_end, section_end, file_end) = match self.format {
+            Format::Yaml if self.has_binary => (" {}\n", "\n", "binary: true\ncomplete: true\n"),
             Format::Yaml => (" {}\n", "\n", "complete: true\n"),
             Format::Json => ("}", "\n  }", "\n}\n"),
         };

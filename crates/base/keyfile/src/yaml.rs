@@ -9,17 +9,24 @@ use saphyr_parser::{BufferedInput, Event, Parser, ScalarStyle, Span, Tag};
 use crate::error::{Error, Result};
 use crate::text::{Position, Text};
 use crate::token::{BINARY, Token, Tokens, base64};
+use crate::unparsed::{COLLECTION_BYTES_MAX, Unparsed};
 
 pub(crate) struct Yaml<'a> {
     parser: Parser<'a, BufferedInput<Characters<'a>>>,
     source: Rc<RefCell<Source<'a>>>,
     has_document: bool,
     has_root: bool,
+    has_binary: bool,
 }
 
 /// The text, and what the parser does not report about it.
 struct Source<'a> {
     text: Text<'a>,
+    unparsed: Unparsed,
+    /// The end of the last event.
+    parsed: Position,
+    /// The line of a collection that is too long. The characters end there.
+    long_collection: Option<usize>,
     /// Where the current run of blanks begins.
     blanks: Option<Position>,
     /// The beginnings of the runs of blanks that are followed by `#` and a word.
@@ -67,6 +74,11 @@ impl Iterator for Characters<'_> {
         let source = &mut *self.0.borrow_mut();
         let position = source.text.position();
         let character = source.text.take()?;
+        source.long_collection = source.long_collection.or_else(|| source.unparsed.push(character).err());
+        if source.long_collection.is_some() {
+            return None;
+        }
+
         source.classify(character, position.0);
         if character == ' ' || character == '\t' {
             let (line, column) = *source.blanks.get_or_insert(position);
@@ -87,6 +99,9 @@ impl<'a> Yaml<'a> {
     pub fn new(text: Text<'a>) -> Yaml<'a> {
         let source = Source {
             text,
+            unparsed: Unparsed::new(),
+            parsed: (1, 0),
+            long_collection: None,
             blanks: None,
             attached_comments: VecDeque::new(),
             tab_line: 0,
@@ -94,14 +109,30 @@ impl<'a> Yaml<'a> {
             keyless_lines: VecDeque::new(),
         };
         let source = Rc::new(RefCell::new(source));
-        Yaml { parser: Parser::new_from_iter(Characters(source.clone())), source, has_document: false, has_root: false }
+        let parser = Parser::new_from_iter(Characters(source.clone()));
+        Yaml { parser, source, has_document: false, has_root: false, has_binary: false }
     }
 
     fn event(&mut self) -> Result<(Event<'a>, Span)> {
+        let parsed = self.source.borrow().parsed;
+        self.source.borrow_mut().unparsed.drop_before(parsed);
+
         let event = self.parser.next_event().unwrap_or(Ok((Event::StreamEnd, Span::default())));
         let source = &mut *self.source.borrow_mut();
         source.text.check()?;
         source.text.end_token();
+        if let Some(line) = source.long_collection {
+            let problem = format!(
+                "a mapping or a list of more than {} KiB begins here. Put a value in quotes, and write each key on a \
+                 line of its own",
+                COLLECTION_BYTES_MAX >> 10
+            );
+            return Err(Error::new(line, problem));
+        }
+
+        if let Ok((_, span)) = &event {
+            source.parsed = (span.end.line(), span.end.col());
+        }
         if let Ok((parsed @ (Event::Scalar(..) | Event::DocumentStart(true)), span)) = &event {
             // A block ends at the beginning of the next line.
             let is_block = matches!(parsed, Event::Scalar(_, ScalarStyle::Literal | ScalarStyle::Folded, ..));
@@ -125,10 +156,10 @@ impl<'a> Yaml<'a> {
         })
     }
 
-    fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&Tag>, span: Span) -> Result<Token> {
+    fn scalar(&mut self, text: &str, style: ScalarStyle, tag: Option<&Tag>, span: Span) -> Result<Token> {
         let line = span.start.line();
         let end = (span.end.line(), span.end.col());
-        let comments = &mut self.source.borrow_mut().attached_comments;
+        let Source { attached_comments: comments, unparsed, .. } = &mut *self.source.borrow_mut();
         comments.drain(..comments.partition_point(|blanks| *blanks < end));
 
         let is_plain = style == ScalarStyle::Plain;
@@ -139,10 +170,11 @@ impl<'a> Yaml<'a> {
         } else if is_plain && text.is_empty() {
             return Ok(Token::Missing);
         } else if is_tag("binary") {
+            self.has_binary = true;
             return base64(text.as_bytes(), line).map(Token::Scalar);
         } else if is_block && text.is_empty() {
             "no indented lines follow | or >; put the value in quotes, or write \"\" for an empty one"
-        } else if !is_block && span.end.line() > line {
+        } else if !is_block && span.end.line() > line && !unparsed.is_folded(line, span.end.line(), !is_plain) {
             "the value continues on the next line, and YAML would join the lines. Check its quotes and the next line's \
              indentation, or write | and the lines below it"
         } else if is_plain && comments.front() == Some(&end) {
@@ -188,6 +220,10 @@ impl Tokens for Yaml<'_> {
             self.has_root = true;
             return Ok((token, line));
         }
+    }
+
+    fn has_binary(&self) -> bool {
+        self.has_binary
     }
 }
 

@@ -75,3 +75,9 @@ fn refusals_name_the_line() {
         assert!(matches!(&result, Err(Error::Yaml { reason, .. }) if reason.starts_with("line 2: ")), "{result:?}");
     }
 }
+
+#[test]
+fn a_file_that_no_member_would_read_is_refused_before_it_is_parsed() {
+    let error = parse(&format!("[{}", "a,".repeat(FILE_BYTES_MAX))).unwrap_err();
+    assert!(error.to_string().contains("larger than 1 MiB"), "{error}");
+}

@@ -82,7 +82,7 @@ struct Entry {
 pub(super) fn read(body: &[u8]) -> Result<String> {
     let upload: Upload = serde_json::from_slice(body)?;
     let refusal = |line: usize, message: &str| json!({ "error": { "line": line, "message": message } }).to_string();
-    let file = match keyfile::check_memory(&upload.file.0).and_then(|()| File::read(&mut &upload.file.0[..])) {
+    let file = match File::read(&mut &upload.file.0[..]) {
         Ok(file) => file,
         Err(error) => return Ok(refusal(error.line, &error.message)),
     };
