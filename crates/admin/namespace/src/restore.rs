@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
-use past::{Warn, WriteError, Writer};
+use changes::{WriteError, Writer};
+use past::Warn;
 use quorate_client::Client;
 use tokio::time::sleep;
 
@@ -89,7 +90,8 @@ impl Restore {
                 sleep(pause).await;
             }
             for txn in stage {
-                let (result, ()) = tokio::join!(self.writer.write(txn, progress), sleep(TXN_INTERVAL));
+                let mut unrecorded = drop;
+                let (result, ()) = tokio::join!(self.writer.write(txn, progress, &mut unrecorded), sleep(TXN_INTERVAL));
                 result?;
             }
             if *stage[0][0].key() == self.namespace_key {

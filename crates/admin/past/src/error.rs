@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use quorate_client::ErrorKind;
-
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 /// Why an earlier state cannot be read.
@@ -29,24 +27,24 @@ pub enum Error {
         /// The oldest revision that can be requested instead.
         oldest: i64,
     },
-    /// The revision was compacted between two pages of a listing.
-    #[error("revision {revision} has been compacted while it was read; run the command again")]
-    CompactedMeanwhile {
-        /// The revision of the listing.
-        revision: i64,
-    },
-    /// The watch that reads a history has ended before the last version.
-    #[error("the watch has ended early")]
-    WatchEnded,
+    /// A listing or a watch cannot be read to its end.
+    #[error(transparent)]
+    Reading(changes::Error),
+}
+
+impl From<changes::Error> for Error {
+    fn from(error: changes::Error) -> Error {
+        match error {
+            changes::Error::Client(error) => Error::Client(error),
+            other => Error::Reading(other),
+        }
+    }
 }
 
 impl Error {
     /// For `map_err`: converts the errors of a listing at this revision.
     pub fn while_listing(revision: i64) -> impl Fn(quorate_client::Error) -> Error + Copy {
-        move |error| match error.kind() {
-            ErrorKind::Compacted => Error::CompactedMeanwhile { revision },
-            _ => error.into(),
-        }
+        move |error| changes::Error::while_listing(revision)(error).into()
     }
 }
 

@@ -7,21 +7,12 @@ use std::time::Duration;
 use archive::Time;
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
+use changes::Replay;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use proto::mvccpb::KeyValue;
-use quorate_client::{Client, Watcher};
-use syntax::Version;
-use tokio::time::timeout;
+use proto::mvccpb::{Event, KeyValue};
+use quorate_client::Client;
 
-use crate::error::{Error, Result, Warn, Warning};
-
-/// A watch that is silent for this long is asked for its progress. Servers ignore that while it is catching up.
-const SILENCE: Duration = Duration::from_millis(100);
-/// Older releases of etcd report progress too early. They get a longer silence.
-const EXACT_PROGRESS: Version = Version { major: 3, minor: 5, patch: 13 };
-const SILENCE_OF_OLD_ETCD: Duration = Duration::from_secs(2);
-/// How long a watch may be silent, unless the timeout of a request is longer. etcd reads the history of all keys.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+use crate::error::{Result, Warn, Warning};
 
 /// What is left of the history of a key.
 pub struct History {
@@ -74,7 +65,7 @@ impl History {
         (key, range_end): (Bytes, Bytes),
         limit: usize,
         revisions: RangeInclusive<i64>,
-        selects: impl Fn(&[u8]) -> bool,
+        selects: impl Fn(&[u8]) -> bool + Sync,
     ) -> Result<History> {
         let client = client.clone().with_timeout(Some(request_timeout));
         let is_range = !range_end.is_empty();
@@ -89,68 +80,32 @@ impl History {
         let revision = current.header.unwrap_or_default().revision;
         // The last change of a key that exists is known. That of a deleted key or a range is not.
         let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision).min(*revisions.end());
-        let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
         let mut history =
             History { versions: VecDeque::new(), omitted: 0, times: None, end: None, revision, compacted: 0 };
-        let watch = async |start_revision| {
-            let create = WatchCreateRequest {
+
+        let mut start_revision = *revisions.start();
+        loop {
+            let watch = WatchCreateRequest {
                 key: key.clone(),
                 range_end: range_end.clone(),
                 start_revision,
                 ..Default::default()
             };
-            timeout(request_timeout, client.watch_stream(create))
-                .await
-                .unwrap_or_else(|_| Err(quorate_client::Error::timed_out(client.troubles())))
-        };
-        let mut watcher = watch(*revisions.start()).await?;
-        let (mut silent, mut seen) = (Duration::ZERO, 0);
-        while history.compacted.max(seen) < last {
-            let Ok(response) = timeout(silence, watcher.recv()).await else {
-                silent += silence;
-                if silent > SILENCE_MAX.max(request_timeout) {
-                    return Err(quorate_client::Error::timed_out(client.troubles()).into());
-                }
-                if current.kvs.is_empty() {
-                    watcher.request_progress().await;
-                }
-                continue;
-            };
-            let response = response?.ok_or(Error::WatchEnded)?;
-            silent = Duration::ZERO;
-            if response.compact_revision > history.compacted {
-                // The version that was current at the compaction remains.
-                let revision = response.compact_revision;
-                let oldest = client.range(at(revision)).await?;
-                history = History { versions: oldest.kvs.into(), omitted: 0, compacted: revision, ..history };
-                watcher = watch(revision + 1).await?;
-            } else if let Some(error) = Watcher::cancellation(&response) {
-                return Err(error.into());
-            } else if response.events.is_empty()
-                && !response.created
-                && current.kvs.is_empty()
-                && response.header.unwrap_or_default().revision >= last
-            {
-                break;
-            }
-            for kv in response.events.into_iter().filter_map(|event| event.kv) {
-                seen = kv.mod_revision;
-                if !revisions.contains(&seen) || !selects(&kv.key) {
-                    continue;
-                }
+            let replay = Replay { watch, last, ends_with_event: !current.kvs.is_empty(), request_timeout };
+            let mut add = |event: Event| {
+                let Some(kv) = event.kv.filter(|kv| selects(&kv.key)) else { return };
                 // A copy does not keep the whole response in memory.
                 let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
                 history.versions.push_front(KeyValue { key, value, ..kv });
                 history.omitted += u64::from(history.versions.len() > limit);
                 history.versions.truncate(limit);
-            }
-        }
-        Ok(history)
-    }
-}
+            };
+            let Some(compacted) = replay.run(&client, &mut add).await? else { return Ok(history) };
 
-/// The silence after which a report of progress can be trusted.
-async fn silence(client: &Client) -> Duration {
-    let version = client.status().await.ok().and_then(|status| Version::parse(&status.version));
-    if version.is_some_and(|version| version >= EXACT_PROGRESS) { SILENCE } else { SILENCE_OF_OLD_ETCD }
+            // The version that was current at the compaction remains.
+            let oldest = client.range(at(compacted)).await?;
+            history = History { versions: oldest.kvs.into(), omitted: 0, compacted, ..history };
+            start_revision = compacted + 1;
+        }
+    }
 }

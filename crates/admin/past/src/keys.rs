@@ -4,31 +4,12 @@ use std::collections::VecDeque;
 
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
+use changes::Scope;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
-use quorate_client::range::{key_range, prefix_range};
 use quorate_client::{COMPACTED, Client, FUTURE_REVISION, Listing};
 
 use crate::error::{Error, Result, Warn, Warning};
-
-/// The keys that a byte string names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// Only that key.
-    Key,
-    /// All keys that begin with it.
-    Prefix,
-}
-
-impl Scope {
-    /// The start and the end of the range.
-    pub fn range(self, key: &[u8]) -> (Bytes, Bytes) {
-        match self {
-            Scope::Key => key_range(key),
-            Scope::Prefix => prefix_range(key),
-        }
-    }
-}
 
 /// The keys of a range at one revision, in order.
 pub enum Keys {
@@ -58,15 +39,6 @@ impl Keys {
             Keys::Cluster(listing) => Point { revision: listing.revision(), ..Point::default() },
             Keys::Archive(_, point) => point.clone(),
         }
-    }
-
-    /// Skips the keys before `key`, and takes that one if it exists.
-    pub async fn seek(&mut self, key: &[u8]) -> Result<Option<KeyValue>> {
-        let mut last = None;
-        while self.peek().await?.is_some_and(|kv| kv.key <= key) {
-            last = self.next().await?;
-        }
-        Ok(last.filter(|kv| kv.key == key))
     }
 
     /// The next key, without taking it.

@@ -146,7 +146,17 @@ impl From<past::Error> for Failure {
         match error {
             past::Error::Client(error) => error.into(),
             past::Error::Archive(error) => error.into(),
-            past::Error::WatchEnded => Failure::new(Exit::Interrupted, error),
+            past::Error::Reading(error) => error.into(),
+            _ => Failure::new(Exit::Error, error),
+        }
+    }
+}
+
+impl From<changes::Error> for Failure {
+    fn from(error: changes::Error) -> Failure {
+        match error {
+            changes::Error::Client(error) => error.into(),
+            changes::Error::WatchEnded => Failure::new(Exit::Interrupted, error),
             _ => Failure::new(Exit::Error, error),
         }
     }

@@ -1,91 +1,91 @@
-//! The `revert` that undoes a load. Its two revisions select the keys, so its prefix may be wide.
+//! The regions in which an undo looks for the txns of a run. Revisions select the keys, so a region may be wide.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cmdline::fail::Result;
-use past::{Scope, Writer};
 use proto::etcdserverpb::RangeRequest;
 use quorate_client::{Client, Code};
-use syntax::shell_operand;
 
-use super::plan::Plan;
-use crate::advice;
+use crate::change::Scope;
+use crate::error::Result;
+use crate::record::Line;
 
-/// The commands that cover the changes of a plan.
-pub struct Undo {
-    groups: Vec<Group>,
-    deletes: bool,
-    /// The revision just before the first write.
-    before: i64,
+/// A key or a prefix.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Region {
+    /// The key or the prefix.
+    pub name: Bytes,
+    /// Which of the two it is.
+    pub scope: Scope,
 }
 
-/// The keys of one command.
-struct Group {
-    /// The beginning that they share.
-    shared: Bytes,
-    scope: Scope,
+impl Region {
+    /// Sorts the regions, and drops those that lie within another.
+    pub(crate) fn outermost(mut regions: Vec<Region>) -> Vec<Region> {
+        regions.sort();
+        regions
+            .dedup_by(|next, kept| next == kept || (kept.scope == Scope::Prefix && next.name.starts_with(&kept.name)));
+        regions
+    }
+
+    /// A request that tells whether the region can be read at a revision.
+    pub(crate) fn count(&self, revision: i64) -> RangeRequest {
+        let (key, range_end) = self.scope.range(&self.name);
+        RangeRequest { key, range_end, revision, count_only: true, ..RangeRequest::default() }
+    }
 }
 
-impl Undo {
-    /// Finds the fewest prefixes that the user may read.
-    pub async fn prepare(client: &Client, plan: &Plan<'_>) -> Result<Undo> {
-        let keys = || plan.changes().map(|change| change.key().clone());
-        let mut undo = Undo { groups: Vec::new(), deletes: plan.counts.created > 0, before: 0 };
+/// Where and when a run begins.
+#[derive(Default)]
+pub struct Reach {
+    /// They cover all keys of the run, in their order.
+    pub regions: Vec<Region>,
+    /// The id of the cluster.
+    pub cluster: u64,
+    /// A revision before the first txn.
+    pub revision: i64,
+}
 
-        let mut pending = groups(keys(), 0);
-        while let Some(group) = pending.pop() {
-            let (key, range_end) = group.scope.range(&group.shared);
-            match client.range(RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() }).await {
-                Err(error) if error.code() == Some(Code::PermissionDenied) && group.scope == Scope::Prefix => {
-                    let within = keys().filter(|key| key.starts_with(&group.shared));
-                    pending.extend(groups(within, group.shared.len() + 1));
+impl Reach {
+    /// Finds the fewest regions that the user may read.
+    pub async fn of(client: &Client, keys: impl Iterator<Item = Bytes> + Clone) -> Result<Reach> {
+        let mut reach = Reach::default();
+        let mut pending = groups(keys.clone(), 0);
+        while let Some(region) = pending.pop() {
+            match client.range(region.count(0)).await {
+                Err(error) if error.code() == Some(Code::PermissionDenied) && region.scope == Scope::Prefix => {
+                    let within = keys.clone().filter(|key| key.starts_with(&region.name));
+                    pending.extend(groups(within, region.name.len() + 1));
                 }
                 response => {
-                    undo.before = response?.header.unwrap_or_default().revision;
-                    undo.groups.push(group);
+                    let header = response?.header.unwrap_or_default();
+                    reach.cluster = header.cluster_id;
+                    reach.revision = header.revision;
+                    reach.regions.push(region);
                 }
             }
         }
 
-        undo.groups.reverse();
-        Ok(undo)
+        reach.regions.reverse();
+        Ok(reach)
     }
 
-    /// The command for a load whose last write is not known.
-    pub fn unbounded(&self) -> String {
-        self.command(&format!("--rev {}", self.before))
-    }
-
-    /// The command for what `writer` has written, if it has written anything.
-    pub fn of_writes(&self, writer: &Writer) -> Option<String> {
-        let revisions = writer.revisions()?;
-        Some(self.command(&format!("--rev {} --until-rev {}", revisions.start() - 1, revisions.end())))
-    }
-
-    fn command(&self, revisions: &str) -> String {
-        let delete_new = if self.deletes { " --delete-new" } else { "" };
-        let revert = |group: &Group| {
-            // An argument cannot contain a zero byte.
-            let length = group.shared.iter().take_while(|byte| **byte != 0).count();
-            let is_whole = group.scope == Scope::Key && length == group.shared.len();
-            let prefix = if is_whole { "" } else { " --prefix" };
-            let command = advice::command(&format!("etcdctl revert {revisions}{prefix}{delete_new}"));
-            format!("{command} {}", shell_operand(&group.shared[..length]))
-        };
-        self.groups.iter().map(revert).collect::<Vec<_>>().join(" && ")
+    /// The first lines of the record.
+    pub fn lines(&self) -> impl Iterator<Item = Line> {
+        let begin = Line::Begin { cluster: self.cluster, revision: self.revision };
+        std::iter::once(begin).chain(self.regions.iter().cloned().map(Line::Region))
     }
 }
 
-/// Groups keys by their first `length` bytes.
-fn groups(keys: impl Iterator<Item = Bytes>, length: usize) -> Vec<Group> {
-    let mut groups = BTreeMap::<Bytes, Group>::new();
+/// Groups keys by their first `length` bytes. Each group has the beginning that its keys share.
+fn groups(keys: impl Iterator<Item = Bytes>, length: usize) -> Vec<Region> {
+    let mut groups = BTreeMap::<Bytes, Region>::new();
     for key in keys {
-        let widen = |group: &mut Group| {
-            group.shared.truncate(group.shared.iter().zip(&key).take_while(|(a, b)| a == b).count());
+        let widen = |group: &mut Region| {
+            group.name.truncate(group.name.iter().zip(&key).take_while(|(a, b)| a == b).count());
             group.scope = Scope::Prefix;
         };
-        let first = Group { shared: key.clone(), scope: Scope::Key };
+        let first = Region { name: key.clone(), scope: Scope::Key };
         groups.entry(key.slice(..length.min(key.len()))).and_modify(widen).or_insert(first);
     }
     groups.into_values().collect()
@@ -99,8 +99,8 @@ mod tests {
     fn a_group_has_the_beginning_that_its_keys_share() {
         let of = |keys: &'static str, length| {
             let groups = groups(keys.split(' ').map(Bytes::from), length);
-            let star = |group: &Group| if group.scope == Scope::Key { "" } else { "*" };
-            groups.iter().map(|group| format!("{}{} ", group.shared.escape_ascii(), star(group))).collect::<String>()
+            let star = |group: &Region| if group.scope == Scope::Key { "" } else { "*" };
+            groups.iter().map(|group| format!("{}{} ", group.name.escape_ascii(), star(group))).collect::<String>()
         };
         assert_eq!(of("/a/b", 0), "/a/b ");
         assert_eq!(of("/ /a/b/1 /a/b/2 /c/d", 0), "/* ");

@@ -14,10 +14,24 @@ use proto::mvccpb::KeyValue;
 use quorate_client::{Client, Code, ErrorKind};
 
 use crate::change::Change;
+use crate::error::name;
+use crate::record::Line;
 
 /// The limits of one txn. They are below the defaults of `--max-txn-ops` and `--max-request-bytes`.
 const TXN_KEYS_MAX: usize = 128;
 const TXN_BYTES_MAX: usize = 1 << 20;
+
+/// The number of batches that are tried before a write. Trying all would double the time of a large load.
+const REHEARSED_BATCHES_MAX: usize = 100;
+
+/// How much of a plan is tried.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Rehearsal {
+    /// The first batches, the largest change and the last one.
+    Samples,
+    /// All batches, for a run that writes nothing.
+    All,
+}
 
 /// Why not all changes were made. `done` is a text such as `3 of 5 keys were reverted`.
 #[derive(Debug, thiserror::Error)]
@@ -27,6 +41,14 @@ pub enum WriteError {
     Conflict {
         /// The changes that were made.
         done: String,
+    },
+    /// The cluster would refuse a txn. None was sent.
+    #[error("{text}")]
+    Rehearsal {
+        /// The refusal.
+        source: quorate_client::Error,
+        /// The refusal with the keys that it concerns.
+        text: String,
     },
     /// The cluster has refused a txn, which therefore had no effect.
     #[error("{source}; {done}")]
@@ -109,9 +131,53 @@ impl Writer {
         batch
     }
 
-    /// Finds out whether the cluster accepts a batch from this user, and lowers the size of later batches to what it
-    /// accepts. Nothing is written: the txn has a condition that never holds, and zeros in place of the values.
-    pub async fn rehearse(&mut self, batch: &[Change]) -> Result<(), quorate_client::Error> {
+    /// Whether the changes fit one txn.
+    pub fn is_atomic(&self, changes: impl Iterator<Item = Change>) -> bool {
+        let mut changes = changes.peekable();
+        self.batch(&mut changes);
+        changes.peek().is_none()
+    }
+
+    /// Finds out whether the cluster accepts the changes from this user, and lowers the size of the batches to what it
+    /// accepts. Nothing is written.
+    pub async fn rehearse(
+        &mut self,
+        changes: impl DoubleEndedIterator<Item = Change> + Clone,
+        extent: Rehearsal,
+    ) -> Result<(), WriteError> {
+        if changes.clone().nth(1).is_some() {
+            for change in [changes.clone().max_by_key(Change::size_bytes), changes.clone().next_back()] {
+                self.rehearse_batch(change.as_slice()).await?;
+            }
+        }
+
+        let mut changes = changes.peekable();
+        let mut batches = 0;
+        while changes.peek().is_some() && (extent == Rehearsal::All || batches < REHEARSED_BATCHES_MAX) {
+            let batch = self.batch(&mut changes);
+            self.rehearse_batch(&batch).await?;
+            batches += 1;
+        }
+        Ok(())
+    }
+
+    async fn rehearse_batch(&mut self, batch: &[Change]) -> Result<(), WriteError> {
+        let Err(source) = self.send_blanks(batch).await else { return Ok(()) };
+        let first = name(batch[0].key());
+        let text = match batch {
+            [Change { after: Some(kv), .. }, ..] if is_too_large(&source) => format!(
+                "the key {first} with its value of {} bytes is too large ({source}); nothing was changed. Leave it \
+                 out, or raise --max-request-bytes of the members and of etcdctl",
+                grouped(kv.value.len() as u64),
+            ),
+            [_, .., last] => format!("{source} for a key from {first} to {}; nothing was changed", name(last.key())),
+            _ => format!("{source} for the key {first}; nothing was changed"),
+        };
+        Err(WriteError::Rehearsal { source, text })
+    }
+
+    /// The txns have a condition that never holds, and zeros in place of the values.
+    async fn send_blanks(&mut self, batch: &[Change]) -> Result<(), quorate_client::Error> {
         let blank = |change: &Change| Change {
             before: Some(KeyValue { key: change.key().clone(), mod_revision: -1, ..KeyValue::default() }),
             after: change.after.clone().map(|kv| KeyValue { value: vec![0; kv.value.len()].into(), ..kv }),
@@ -129,25 +195,43 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes changes in their order, in as few txns as possible. `progress` gets a text before each txn.
-    pub async fn write(&mut self, mut changes: &[Change], progress: &dyn Fn(String)) -> Result<(), WriteError> {
+    /// Makes changes in their order, in as few txns as possible. `progress` gets a text before each txn, and `record`
+    /// gets the lines about it.
+    pub async fn write(
+        &mut self,
+        mut changes: &[Change],
+        progress: &dyn Fn(String),
+        record: &mut dyn FnMut(Line),
+    ) -> Result<(), WriteError> {
         while !changes.is_empty() {
-            let keys = self.batch(&mut changes.iter().cloned().peekable()).len();
+            let (batch, rest) = changes.split_at(self.batch(&mut changes.iter().cloned().peekable()).len());
             let done = format!("{} {}", grouped(self.applied as u64), self.of_all);
             progress(done.clone());
-            match self.client.txn(txn(&changes[..keys], &self.guards)).await {
+
+            record(Line::sent(batch));
+            let refusal = match self.client.txn(txn(batch, &self.guards)).await {
                 Ok(response) if response.succeeded => {
-                    self.applied += keys;
-                    self.txns += 1;
                     let revision = response.header.unwrap_or_default().revision;
+                    record(Line::Applied(revision));
+                    self.applied += batch.len();
+                    self.txns += 1;
                     self.revisions = Some(self.revisions().map_or(revision, |it| *it.start())..=revision);
-                    changes = &changes[keys..];
+                    changes = rest;
+                    continue;
                 }
-                Ok(_) => return Err(WriteError::Conflict { done }),
-                // The server has lower limits.
-                Err(error) if keys > 1 && is_too_large(&error) => self.keys_max = keys / 2 + self.guards.len(),
-                Err(source) if is_refusal(&source) => return Err(WriteError::Refused { source, done }),
+                Ok(_) => None,
+                Err(source) if is_too_large(&source) || is_refusal(&source) => Some(source),
                 Err(source) => return Err(WriteError::Uncertain { source, done }),
+            };
+
+            record(Line::Failed);
+            match refusal {
+                None => return Err(WriteError::Conflict { done }),
+                // The server has lower limits.
+                Some(error) if batch.len() > 1 && is_too_large(&error) => {
+                    self.keys_max = batch.len() / 2 + self.guards.len();
+                }
+                Some(source) => return Err(WriteError::Refused { source, done }),
             }
         }
         Ok(())
@@ -155,7 +239,7 @@ impl Writer {
 }
 
 /// Whether a request exceeds a limit of the client or the cluster.
-pub fn is_too_large(error: &quorate_client::Error) -> bool {
+fn is_too_large(error: &quorate_client::Error) -> bool {
     matches!(error.kind(), ErrorKind::TooManyOperations | ErrorKind::RequestTooLarge | ErrorKind::MessageTooLarge)
 }
 

@@ -20,6 +20,8 @@ pub fn new(program: impl AsRef<OsStr>) -> Command {
             command.env_remove(name);
         }
     }
+    // `etcdctl` keeps the records for an undo there.
+    command.env("XDG_STATE_HOME", crate::paths::profile_directory().with_file_name("tmp").join("state"));
     command
 }
 

@@ -22,6 +22,11 @@ pub fn escape_controls(bytes: &[u8], kept: &[char]) -> String {
     escape_if(bytes, |character| (character.is_control() || is_direction(character)) && !kept.contains(&character))
 }
 
+/// Text with Go's escapes for all that is not printable, except for tabs.
+pub fn escape_invisible(text: &str) -> String {
+    escape_if(text.as_bytes(), |character| character != '\t' && !is_printable(character))
+}
+
 fn escape_if(bytes: &[u8], is_selected: impl Fn(char) -> bool) -> String {
     let mut out = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

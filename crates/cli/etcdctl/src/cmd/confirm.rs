@@ -1,15 +1,18 @@
 //! The confirmation of previewed changes, and the advice after an interruption.
 
+use changes::WriteError;
 use clap::ArgMatches;
 use cmdline::confirm::ask;
 use cmdline::fail::{Exit, Failure, Result};
 use inspect::words::{count, grouped};
-use past::WriteError;
 
 use super::past_flags::TIME;
 
 /// The number of entries in a list of the preview, except in a dry run.
 pub const PREVIEW_MAX: usize = 20;
+
+/// How to complete changes that a repetition plans in the same way.
+pub const REPEAT: &str = "Run the command again, and check the new preview";
 
 /// A list of the preview. Each entry ends with a line break.
 pub fn excerpt(entries: impl ExactSizeIterator<Item = String>, is_dry: bool) -> String {
@@ -38,6 +41,7 @@ pub fn interrupted(error: &WriteError, again: &str) -> Failure {
     match error {
         WriteError::Conflict { .. } => Failure::new(Exit::Error, format!("{error}. {again}")),
         WriteError::Refused { .. } => Failure::new(Exit::Error, error),
+        WriteError::Rehearsal { source, .. } => Failure::new(Exit::Error, error).caused_by(source),
         WriteError::Uncertain { source, .. } => {
             Failure::new(Exit::Error, format!("{error}. {again}")).caused_by(source)
         }

@@ -7,18 +7,21 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use changes::guards::{breaks_json, check_editable};
+use changes::{Change, WriteError, Writer};
 use clap::ArgMatches;
 use cmdline::cancellation::{Cancellation, Cancelled};
+use cmdline::confirm::{YES, ask};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
-use past::{Change, WriteError, Writer};
 use proto::mvccpb::KeyValue;
 use serde_json::json;
 use syntax::shell_operand;
 use tokio::process::Command;
 use tokio::signal::unix::SignalKind;
 
+use super::apply::{apply, print_undo, refused};
 use super::diff::is_json;
 use crate::advice;
 use crate::global::Session;
@@ -36,8 +39,11 @@ changed meanwhile, or the write fails, the edit stays in a file that the error n
 
 Editors end a file with a line break. If the value had none, one is therefore removed; leave two to add one. Nothing is
 written if the value is unchanged, if the file is empty, or if the editor fails.
+
+It asks before it replaces valid JSON by something else. It refuses a value that is binary or has mixed line ends,
+because an editor would change other bytes too.
 ",
-    ..CommandSpec::new("edit <key>", "Changes the value of a key in an editor")
+    ..CommandSpec::new("edit <key>", "Changes the value of a key in an editor").flags(&[YES])
 };
 
 /// Runs the command.
@@ -49,6 +55,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let is_json = is_json(&session)?;
     let current = read(&session, &key).await?;
+    check_editable(&current.key, &current.value).map_err(refused)?;
 
     let mut cancellation = Cancellation::new(None)?;
     let private = Permissions::from_mode(DIRECTORY_MODE);
@@ -76,29 +83,24 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::new(failure.exit, text));
     }
     if value == current.value {
-        return ended.and_then(|()| report(&key, false, is_json));
+        return ended.and_then(|()| report(&key, false, None, is_json));
     }
     if value.is_empty() {
         let text = "the file is empty, so nothing was written. To empty the value, use `put` with \"\"";
         return ended.and(Err(Failure::new(Exit::Error, text)));
     }
 
-    let breaks_json = is_json_document(&current.value) && !is_json_document(value);
-    let written = match ended {
-        Ok(()) => {
-            cancellation.or(write(&session, current, value)).await.unwrap_or_else(|signal| Err(signal.failure("")))
+    let write = async {
+        ended?;
+        if breaks_json(&current.value, value) {
+            out::warning("the value was valid JSON, and is not any more");
+            ask(matches, (!is_json).then_some("Write it?"))?;
         }
-        Err(failure) => Err(failure),
+        cancellation.or(write(&session, current, value)).await.unwrap_or_else(|signal| Err(signal.failure("")))
     };
-    let Err(mut failure) = written else {
-        if breaks_json {
-            let revert = advice::command("etcdctl revert");
-            out::warning(&format!(
-                "the value was valid JSON, and is not any more. `{revert} {}` undoes the edit",
-                shell_operand(&key)
-            ));
-        }
-        return report(&key, true, is_json);
+    let mut failure = match write.await {
+        Ok(undo) => return report(&key, true, undo.as_deref(), is_json),
+        Err(failure) => failure,
     };
     drop(directory.keep());
     failure.text = Some(format!("{}. {}", failure.text.as_deref().unwrap_or("interrupted"), keep(&path, value)));
@@ -153,24 +155,32 @@ fn without_additions<'a>(original: &[u8], edited: &'a [u8]) -> &'a [u8] {
     let mark = "\u{feff}".as_bytes();
     let edited = edited.strip_prefix(mark).filter(|_| !original.starts_with(mark)).unwrap_or(edited);
     match edited.strip_suffix(b"\n") {
-        Some(rest) if original.ends_with(b"\r") => rest,
         Some(rest) if !original.ends_with(b"\n") => rest.strip_suffix(b"\r").unwrap_or(rest),
         _ => edited,
     }
 }
 
-async fn write(session: &Session, current: KeyValue, value: &[u8]) -> Result<()> {
+/// Returns the command that undoes the write.
+async fn write(session: &Session, current: KeyValue, value: &[u8]) -> Result<Option<String>> {
+    let client = session.timed();
+    let identity = current.mod_revision.cast_unsigned();
     let after = KeyValue { value: value.to_vec().into(), ..current.clone() };
     let change = Change { before: Some(current), after: Some(after) };
-    Writer::new(session.timed(), 1, "written").write(&[change], &drop).await.map_err(|error| match error {
-        WriteError::Conflict { .. } => {
-            Failure::new(Exit::Error, "the key was changed or deleted during the edit, so nothing was written")
+
+    let applied =
+        apply(&client, &mut Writer::new(client.clone(), 1, "written"), std::iter::once(change), identity).await?;
+    match applied.result {
+        Ok(()) => Ok(applied.undo),
+        Err(WriteError::Conflict { .. }) => {
+            Err(Failure::new(Exit::Error, "the key was changed or deleted during the edit, so nothing was written"))
         }
-        WriteError::Refused { source, .. } => source.into(),
-        WriteError::Uncertain { source, .. } => {
-            Failure::new(Exit::Error, format!("{source}; the value may have been written")).caused_by(&source)
+        Err(WriteError::Refused { source, .. } | WriteError::Rehearsal { source, .. }) => Err(source.into()),
+        Err(WriteError::Uncertain { source, .. }) => {
+            let undo = applied.undo.map(|command| format!(", which `{command}` undoes")).unwrap_or_default();
+            Err(Failure::new(Exit::Error, format!("{source}; the value may have been written{undo}"))
+                .caused_by(&source))
         }
-    })
+    }
 }
 
 /// Leaves the value that would have been written in the file, and says where it is.
@@ -185,20 +195,14 @@ fn keep(path: &Path, value: &[u8]) -> String {
     format!("Your edit is in {}", path.display())
 }
 
-/// Whether the value is an object or an array of JSON.
-fn is_json_document(value: &[u8]) -> bool {
-    serde_json::from_slice::<serde_json::Value>(value).is_ok_and(|json| json.is_object() || json.is_array())
-}
-
-fn report(key: &[u8], is_changed: bool, is_json: bool) -> Result<()> {
-    out::line(&match (is_json, is_changed) {
-        (true, _) => json!({ "key": base64(key), "changed": is_changed }).to_string(),
-        (false, true) => format!("Changed {}.", name(key)),
-        (false, false) => {
-            "The value is unchanged, so nothing was written. An editor with a window needs a flag such as --wait."
-                .to_owned()
-        }
-    })
+fn report(key: &[u8], is_changed: bool, undo: Option<&str>, is_json: bool) -> Result<()> {
+    match (is_json, is_changed) {
+        (true, _) => out::line(&json!({ "key": base64(key), "changed": is_changed, "undo": undo }).to_string()),
+        (false, true) => out::line(&format!("Changed {}.", name(key))).and_then(|()| print_undo(undo)),
+        (false, false) => out::line(
+            "The value is unchanged, so nothing was written. An editor with a window needs a flag such as --wait.",
+        ),
+    }
 }
 
 #[cfg(test)]
@@ -217,7 +221,6 @@ mod tests {
             ("a\n", "b\n", "b\n"),
             ("a\n", "b", "b"),
             ("a\r\nb", "a\r\nb\r\n", "a\r\nb"),
-            ("a\r", "a\r\n", "a\r"),
         ] {
             assert_eq!(without_additions(original.as_bytes(), edited.as_bytes()), value.as_bytes());
         }

@@ -1,10 +1,10 @@
 //! `load`: makes keys match a file. It must never write before the whole file is checked and compared.
 
 mod input;
-mod plan;
 mod report;
-mod undo;
 
+use changes::Writer;
+use changes::load::{Leases, Plan, Prefixes};
 use clap::ArgMatches;
 use cmdline::archive_flags::given;
 use cmdline::confirm::{DRY_RUN, YES, ask, ask_after_input};
@@ -13,19 +13,17 @@ use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
-use inspect::words::{count, grouped};
-use past::{Change, WriteError, Writer};
+use inspect::words::count;
 use proto::etcdserverpb::LeaseTimeToLiveRequest;
 use quorate_client::Client;
 use syntax::go::number::parse_int;
 
-use self::input::{Input, Prefixes};
-use self::plan::{Leases, Plan};
-use self::report::{Preview, Undoing};
-use self::undo::Undo;
-use super::confirm::interrupted;
+use self::report::Preview;
+use super::apply::{PARTIAL_NAME, apply, refused, rehearsal};
+use super::confirm::{REPEAT, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
+use super::v2_nodes;
 use crate::global::Session;
 use crate::print::keys::name;
 
@@ -40,9 +38,6 @@ const LEASE: Flag = Flag::text(
     "Create the keys that had a lease with this one (in hexadecimal), or with 0 as permanent keys",
 );
 
-/// The number of batches that are tried before the first write.
-const REHEARSED_BATCHES_MAX: usize = 100;
-
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
@@ -51,7 +46,8 @@ the changes, asks for confirmation, and writes the keys that differ. Without a t
 key has changed since the preview, and prints the `revert` command that undoes it.
 
 Up to 128 keys and 1 MiB change atomically, if the cluster's limits allow it. A larger load says that it is not atomic.
-After an interruption, the same command does the rest.
+After an interruption, the same command does the rest, and its undo includes both runs. --dry-run also checks the
+permissions and the limits.
 
 --prune names a prefix in the cluster, so it follows --dest-prefix. It refuses a file that is empty or partial, and a
 prefix that is wider than the file's. The output of `get` does not tell its prefix, so it also needs --source-prefix.
@@ -63,6 +59,7 @@ with --lease. The lease of an existing key never changes.
         DEST_PREFIX,
         SOURCE_PREFIX,
         PRUNE,
+        PARTIAL_NAME,
         LEASED,
         LEASE,
         DRY_RUN,
@@ -84,7 +81,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let is_dry = DRY_RUN.is_on(matches);
     // The command before it in a pipe may be showing a progress line or a prompt.
     let reading = (path != input::STANDARD_INPUT).then(|| Progress::new("reading the file"));
-    let input = Input::read(&path, prefixes)?;
+    let input = input::read(&path, prefixes)?;
     drop(reading);
 
     let session = Session::open(matches).await?;
@@ -94,30 +91,43 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
     let progress = Progress::new("comparing the keys");
     let mut preview = Preview::new(decoding::view(matches), is_dry, is_json);
-    let plan = Plan::make(&client, &input, leases, &mut |change| preview.show(change), &progress).await?;
+    let plan =
+        Plan::make(&client, &input, leases, 0, &mut |change| preview.show(change), &|text| progress.set(text)).await;
+    let plan = plan.map_err(|error| match error {
+        changes::Error::Refused(refusal) => refused(refusal),
+        other => other.into(),
+    })?;
+    let warnings = v2_nodes::warnings(&client, &plan.nodes).await?;
     let mut writer = Writer::new(client.clone(), plan.len(), "loaded");
-    if !is_dry {
-        rehearse(&mut writer, &plan).await?;
-    }
-    let is_atomic = writer.batch(&mut plan.changes().peekable()).len() == plan.len();
+    let rehearsed = writer.rehearse(plan.changes(), rehearsal(matches)).await;
+    let is_atomic = writer.is_atomic(plan.changes());
     drop(progress);
 
     preview.finish(&plan, is_atomic)?;
-    plan.warnings.iter().for_each(|warning| out::warning(warning));
+    warnings.iter().for_each(|warning| out::warning(warning));
+    report::warn_of_json(&plan);
+
     let mut undo = None;
-    let mut result = Ok(());
-    if !is_dry && plan.len() > 0 {
+    let write = async {
+        rehearsed.map_err(|error| interrupted(&error, REPEAT))?;
+        if is_dry || plan.is_empty() {
+            return Ok(());
+        }
+
         let question = (!is_json).then(|| format!("Change {}?", count(plan.len() as u64, "key")));
         let ask = if path == input::STANDARD_INPUT { ask_after_input } else { ask };
-        result = ask(matches, question.as_deref());
-        if result.is_ok() {
-            result = apply(&client, &mut writer, &plan, is_atomic, &mut undo).await;
-        }
-    }
+        ask(matches, question.as_deref())?;
+
+        let applied = apply(&client, &mut writer, plan.changes(), input.identity()).await?;
+        undo = applied.undo;
+        applied.result.map_err(|error| interrupted(&error, REPEAT))?;
+        verify(&client, &plan, &writer).await
+    };
+    let result = write.await;
 
     let reported = match is_json {
-        true => report::json(&plan, &writer, is_atomic, undo.as_ref()),
-        false => report::outcome(&writer, undo.as_ref()),
+        true => report::json(&plan, &writer, is_atomic, undo.as_deref()),
+        false => report::outcome(&writer, undo.as_deref()),
     };
     result.and(reported)
 }
@@ -130,7 +140,12 @@ fn prefixes(matches: &ArgMatches) -> Result<Prefixes> {
         }
         value => Ok(value.map(String::into_bytes)),
     };
-    Ok(Prefixes { source: prefix(&SOURCE_PREFIX)?, destination: prefix(&DEST_PREFIX)?, prune: prefix(&PRUNE)? })
+    Ok(Prefixes {
+        source: prefix(&SOURCE_PREFIX)?,
+        destination: prefix(&DEST_PREFIX)?,
+        prune: prefix(&PRUNE)?,
+        allows_partial_name: PARTIAL_NAME.is_on(matches),
+    })
 }
 
 fn lease(matches: &ArgMatches) -> Result<Option<i64>> {
@@ -149,75 +164,20 @@ async fn check_lease(client: &Client, lease: Option<i64>) -> Result<()> {
     Ok(())
 }
 
-/// Finds the cluster's limits and the user's permissions before the first write. Trying every batch would double the
-/// time of a large load, so of the later ones it tries only the largest change and the last one.
-async fn rehearse(writer: &mut Writer, plan: &Plan<'_>) -> Result<()> {
-    if plan.len() > 1 {
-        for change in plan.changes().max_by_key(Change::size_bytes).into_iter().chain(plan.changes().next_back()) {
-            rehearse_batch(writer, &[change]).await?;
-        }
+/// Fails if another client has made the keys differ from the file in a way that no txn could notice.
+async fn verify(client: &Client, plan: &Plan<'_>, writer: &Writer) -> Result<()> {
+    let last = writer.revisions().map_or(plan.revision, |revisions| *revisions.end());
+    if last - plan.revision == writer.txns() as i64 {
+        return Ok(());
     }
 
-    let mut changes = plan.changes().peekable();
-    for _ in 0..REHEARSED_BATCHES_MAX {
-        let batch = writer.batch(&mut changes);
-        if batch.is_empty() {
-            break;
+    let _progress = Progress::new("checking the result");
+    let text = match plan.missed(client, last).await {
+        Ok(None) => return Ok(()),
+        Ok(Some(key)) => {
+            format!("{} was changed by another client since the preview, and differs from the file", name(&key))
         }
-        rehearse_batch(writer, &batch).await?;
-    }
-    Ok(())
-}
-
-async fn rehearse_batch(writer: &mut Writer, batch: &[Change]) -> Result<()> {
-    let Err(error) = writer.rehearse(batch).await else { return Ok(()) };
-    let first = name(batch[0].key());
-    let text = match batch {
-        [Change { after: Some(kv), .. }, ..] if past::is_too_large(&error) => format!(
-            "the key {first} with its value of {} bytes is too large ({error}); nothing was changed. Remove it from \
-             the file, or raise --max-request-bytes of the members and of etcdctl",
-            grouped(kv.value.len() as u64),
-        ),
-        [_, .., last] => format!("{error} for a key from {first} to {}; nothing was changed", name(last.key())),
-        _ => format!("{error} for the key {first}; nothing was changed"),
+        Err(error) => format!("others have written since the preview, and the keys cannot be compared again: {error}"),
     };
-    Err(Failure::new(Exit::Error, text).caused_by(&error))
-}
-
-/// Writes the changes. `undoing` is set if any of them may have been made.
-async fn apply(
-    client: &Client,
-    writer: &mut Writer,
-    plan: &Plan<'_>,
-    is_atomic: bool,
-    undoing: &mut Option<Undoing>,
-) -> Result<()> {
-    let undo = Undo::prepare(client, plan).await?;
-    if !is_atomic {
-        // The process may be killed before it can report anything.
-        out::error_line(format_args!(
-            "If the load is interrupted, repeat it, or undo it with `{}`. That also undoes a repetition, and what \
-             others change there from now on.",
-            undo.unbounded()
-        ));
-    }
-
-    let progress = Progress::new("loading");
-    let mut changes = plan.changes().peekable();
-    let mut result = Ok(());
-    while result.is_ok() && changes.peek().is_some() {
-        let batch = writer.batch(&mut changes);
-        result = writer.write(&batch, &|text| progress.set(text)).await;
-    }
-
-    *undoing = match result {
-        Err(WriteError::Uncertain { .. }) => {
-            Some(Undoing { command: undo.unbounded(), others: Some("since the load began") })
-        }
-        _ => {
-            let others = (!writer.was_alone()).then_some("during the load");
-            undo.of_writes(writer).map(|command| Undoing { command, others })
-        }
-    };
-    result.map_err(|error| interrupted(&error, "Run the command again, and check the new preview"))
+    Err(Failure::new(Exit::Error, format!("{text}. {REPEAT}")))
 }

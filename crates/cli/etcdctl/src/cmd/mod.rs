@@ -4,6 +4,7 @@
 //! Arguments are checked before any request, in the same order as in etcd's etcdctl.
 
 pub mod alarm;
+mod apply;
 pub mod archive;
 pub mod auth;
 pub mod check;
@@ -27,6 +28,7 @@ mod events;
 pub mod get;
 mod grep;
 mod history;
+mod journal;
 pub mod lease;
 mod load;
 pub mod lock;

@@ -7,14 +7,15 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use inspect::words::count;
+pub use changes::guards::text;
+use inspect::words::{count, grouped};
 use k8s::{Decoded, View};
 use past::Change;
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
 use similar::DiffTag;
 use similar::algorithms::{Capture, Compact, Replace, myers};
-use syntax::go::quote::escape_controls;
+use syntax::go::quote::{escape_controls, escape_invisible, quote};
 
 use super::outline::Outline;
 
@@ -40,11 +41,6 @@ pub fn json(kv: &KeyValue) -> Value {
         "key": base64(key), "create_revision": create_revision, "mod_revision": mod_revision, "version": version,
         "value": base64(value), "lease": lease,
     })
-}
-
-/// The value, unless it is binary.
-pub fn text(value: &[u8]) -> Option<&str> {
-    str::from_utf8(value).ok().filter(|text| !text.contains('\0'))
 }
 
 /// The size and the beginning of a binary value.
@@ -94,7 +90,7 @@ pub fn changed_lines(change: &Change, view: View) -> String {
     if places.is_empty() && change.before.as_ref().map(|kv| &kv.value) != change.after.as_ref().map(|kv| &kv.value) {
         return match are_objects {
             true => "  (only managedFields or the encoding differ)\n".to_owned(),
-            false => after.lines.iter().map(|line| format!("    {line}\n")).collect(),
+            false => after.lines.iter().map(|line| format!("    {}\n", visible(line))).collect(),
         };
     }
     let (has_numbers, mut text) = (places.len() > 1, String::new());
@@ -109,9 +105,10 @@ pub fn changed_lines(change: &Change, view: View) -> String {
         } else if has_numbers {
             text += &format!("  @ line {}\n", old.start + 1);
         }
-        for (sign, lines) in [('-', removed), ('+', added)] {
-            text.extend(lines.iter().map(|line| format!("  {sign} {line}\n")));
-        }
+        text += &place_text(removed, added);
+    }
+    if let (true, Change { before: Some(old), after: Some(new) }) = (before.is_binary || after.is_binary, change) {
+        text.extend(hidden_bytes(&old.value, &new.value));
     }
 
     // Otherwise only an empty line would show it.
@@ -121,6 +118,33 @@ pub fn changed_lines(change: &Change, view: View) -> String {
         _ => "",
     };
     text
+}
+
+/// The old and the new lines of one place. If they would look the same, they are quoted.
+fn place_text(removed: &[String], added: &[String]) -> String {
+    let shown = |lines: &[String], show: fn(&str) -> String| Vec::from_iter(lines.iter().map(|line| show(line)));
+    let is_ambiguous = removed != added && shown(removed, visible) == shown(added, visible);
+    let show: fn(&str) -> String = if is_ambiguous { |line| quote(line.as_bytes()) } else { visible };
+
+    let signed = |sign, lines| shown(lines, show).into_iter().map(move |line| format!("  {sign} {line}\n"));
+    signed('-', removed).chain(signed('+', added)).collect()
+}
+
+/// A line with escapes for all that cannot be seen, also for the blanks at its end.
+fn visible(line: &str) -> String {
+    let (body, blanks) = line.split_at(line.trim_end_matches([' ', '\t']).len());
+    escape_invisible(body) + &blanks.replace(' ', "\\x20").replace('\t', "\\t")
+}
+
+/// Says which bytes differ, unless the beginnings that [`binary`] shows have all of them.
+fn hidden_bytes(old: &[u8], new: &[u8]) -> Option<String> {
+    if old.get(BINARY_BYTES_MAX..).unwrap_or_default() == new.get(BINARY_BYTES_MAX..).unwrap_or_default() {
+        return None;
+    }
+    let first = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let same_end = old[first..].iter().rev().zip(new[first..].iter().rev()).take_while(|(a, b)| a == b).count();
+    let [from, to] = [first + 1, old.len().max(new.len()) - same_end].map(|number| grouped(number as u64));
+    Some(format!("  (they differ from byte {from} to byte {to})\n"))
 }
 
 /// One side of a change.
@@ -138,7 +162,7 @@ impl Side {
         let Some(kv) = kv else { return Side::default() };
         let text = decoded.as_deref().map(|yaml| yaml.trim_end_matches('\n')).or(text(&kv.value));
         let mut lines = match text {
-            Some(text) => text.split('\n').map(|line| escape_controls(line.as_bytes(), &['\t'])).collect(),
+            Some(text) => text.split('\n').map(str::to_owned).collect(),
             None => vec![binary(&kv.value)],
         };
         lines.extend((kv.lease != 0).then(|| format!("(lease {:016x})", kv.lease)));
@@ -183,6 +207,20 @@ mod tests {
             "changed k\\n\n  - (binary, 1 byte) \\xff\n  + (binary, 1 byte) \\xfe\n"
         );
         assert_eq!(text(kv(b"a"), None), "deleted k\\n\n  - a\n");
+    }
+
+    #[test]
+    fn no_difference_is_invisible() {
+        let kv = |value: &[u8]| Some(KeyValue { value: value.to_vec().into(), ..KeyValue::default() });
+        let lines = |before, after| changed_lines(&Change { before: kv(before), after: kv(after) }, View::default());
+
+        assert_eq!(lines(b"\ta b", b"\ta b \t"), "  - \ta b\n  + \ta b\\x20\\t\n");
+        assert_eq!(lines(b"a b", "a\u{a0}b\u{200b}".as_bytes()), "  - a b\n  + a\\u00a0b\\u200b\n");
+        assert_eq!(lines(b"a\r", b"a\\r"), "  - \"a\\r\"\n  + \"a\\\\r\"\n");
+
+        let mut changed = [0; 100];
+        [changed[60], changed[70]] = [1, 1];
+        assert!(lines(&[0; 100], &changed).ends_with("  (they differ from byte 61 to byte 71)\n"));
     }
 
     #[test]

@@ -5,24 +5,24 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use cmdline::fail::Result;
-use cmdline::progress::Progress;
 use inspect::words::{count, grouped};
 use keyfile::{Entries, Entry};
-use past::{Change, Keys, Scope};
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
-use quorate_client::{Client, Code};
+use quorate_client::{Client, Code, Listing};
 
 use super::input::Input;
-use crate::cmd::v2_nodes;
+use crate::change::{Change, Scope};
+use crate::error::{Error, Result};
+use crate::expiry::drop_ended_ttls;
+use crate::guards::{breaks_json, check_name, check_value};
 
 /// A range is read as a whole if it has at most so many keys more than twice those of the file.
 const OTHER_KEYS_MAX: u64 = 1000;
 /// The progress line changes after so many entries.
 const PROGRESS_KEYS: usize = 1000;
 
-/// What the flags allow.
+/// What the user allows.
 #[derive(Clone, Copy)]
 pub struct Leases {
     /// Whether existing keys are changed or deleted if they have a lease, or had one in the file.
@@ -34,9 +34,13 @@ pub struct Leases {
 /// Numbers of keys.
 #[derive(Default)]
 pub struct Counts {
+    /// These are missing.
     pub created: u64,
+    /// These have another value.
     pub changed: u64,
+    /// These are pruned.
     pub deleted: u64,
+    /// These have the value of the file.
     pub unchanged: u64,
     /// These need [`Leases::may_change`].
     pub protected: u64,
@@ -47,15 +51,19 @@ pub struct Counts {
 }
 
 /// Receives each change with both of its values.
-pub type Show<'a> = &'a mut dyn FnMut(&Change) -> Result<()>;
+type Show<'a> = &'a mut (dyn FnMut(&Change) + Send);
+type Progress<'a> = &'a (dyn Fn(String) + Sync);
 
+/// The changes of a load.
 pub struct Plan<'a> {
     input: &'a Input,
     leases: Leases,
     /// The revision that was compared, or 0 if there was nothing to compare.
     pub revision: i64,
+    /// What happens to the keys.
     pub counts: Counts,
-    pub warnings: Vec<String>,
+    /// The keys whose valid JSON is replaced by something else.
+    pub broken_json: Vec<Bytes>,
     /// Without pruning: the prefix that the file states, and the number of further keys that have it, if there are any.
     pub unlisted: Option<(Vec<u8>, u64)>,
     /// The entries whose key exists.
@@ -64,7 +72,7 @@ pub struct Plan<'a> {
     /// The keys that are deleted.
     pruned: Entries,
     /// The changes of nodes of API version 2, which depend on each other and are checked together.
-    nodes: Vec<Change>,
+    pub nodes: Vec<Change>,
 }
 
 struct Step {
@@ -82,19 +90,21 @@ enum Action {
 }
 
 impl<'a> Plan<'a> {
+    /// Compares at a revision, which is the current one for 0.
     pub async fn make(
         client: &Client,
         input: &'a Input,
         leases: Leases,
+        revision: i64,
         show: Show<'_>,
-        progress: &Progress,
+        progress: Progress<'_>,
     ) -> Result<Plan<'a>> {
         let mut plan = Plan {
             input,
             leases,
-            revision: 0,
+            revision,
             counts: Counts::default(),
-            warnings: Vec::new(),
+            broken_json: Vec::new(),
             unlisted: None,
             existing: 0,
             steps: Vec::new(),
@@ -107,7 +117,7 @@ impl<'a> Plan<'a> {
             let within = input.positions(prefix);
             rest.start = within.end;
             plan.compare_entries(client, 0..within.start, show, progress).await?;
-            let keys = Keys::list(client, &Scope::Prefix.range(prefix), plan.revision).await?;
+            let keys = plan.list(client, Scope::Prefix.range(prefix)).await?;
             plan.compare(keys, within, true, show, progress).await?;
         }
         plan.compare_entries(client, rest, show, progress).await?;
@@ -116,11 +126,10 @@ impl<'a> Plan<'a> {
         // If a key is renamed and the load is interrupted, one of the names must exist.
         plan.steps.sort_unstable_by_key(|step| step.action);
 
-        plan.counts.expired = v2_nodes::drop_ended_ttls(&mut plan.nodes, true);
-        plan.warnings = v2_nodes::warnings(client, &plan.nodes).await?;
+        plan.counts.expired = drop_ended_ttls(&mut plan.nodes, true);
         for change in &plan.nodes {
             plan.counts.add(change);
-            show(change)?;
+            show(change);
         }
         Ok(plan)
     }
@@ -130,22 +139,60 @@ impl<'a> Plan<'a> {
         self.steps.len() + self.nodes.len()
     }
 
+    /// Whether there is no change.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// After the changes were made: a key that differs from the file at a later revision, although the plan has left
+    /// it alone. A write that follows one of the plan's own does not count.
+    pub async fn missed(&self, client: &Client, revision: i64) -> Result<Option<Bytes>> {
+        if self.counts.unchanged == 0 && self.input.prune.is_none() {
+            return Ok(None);
+        }
+
+        let mut missed = None;
+        let mut note = |change: &Change| {
+            if missed.is_none() && !self.writes(change.key()) {
+                missed = Some(change.key().clone());
+            }
+        };
+        Plan::make(client, self.input, self.leases, revision, &mut note, &drop).await?;
+        Ok(missed)
+    }
+
+    fn writes(&self, key: &Bytes) -> bool {
+        let (puts, deletes) = self.steps.split_at(self.steps.len() - self.pruned.len());
+        let has = |steps: &[Step]| steps.binary_search_by(|step| self.key(step).cmp(key)).is_ok();
+        has(puts) || has(deletes) || self.nodes.binary_search_by(|node| node.key().cmp(key)).is_ok()
+    }
+
+    fn key(&self, step: &Step) -> Bytes {
+        match step.action {
+            Action::Put(at) => self.input.key(at as usize),
+            Action::Delete(at) => Bytes::copy_from_slice(self.pruned.get(at as usize).expect("the key was added").key),
+        }
+    }
+
     /// The changes, for writing. Their earlier sides may lack all but the key and its revision.
-    pub fn changes(&self) -> impl DoubleEndedIterator<Item = Change> {
+    pub fn changes(&self) -> impl DoubleEndedIterator<Item = Change> + Clone {
         let change = |step: &Step| {
             let (key, after) = match step.action {
                 Action::Put(at) => {
                     let after = self.written(at as usize, step.lease);
                     (after.key.clone(), Some(after))
                 }
-                Action::Delete(at) => {
-                    (Bytes::copy_from_slice(self.pruned.get(at as usize).expect("the key was added").key), None)
-                }
+                Action::Delete(_) => (self.key(step), None),
             };
             let before = (step.seen > 0).then(|| KeyValue { key, mod_revision: step.seen, ..KeyValue::default() });
             Change { before, after }
         };
         self.steps.iter().map(change).chain(self.nodes.iter().cloned())
+    }
+
+    async fn list(&self, client: &Client, (key, range_end): (Bytes, Bytes)) -> Result<Listing> {
+        let range = RangeRequest { key, range_end, revision: self.revision, ..RangeRequest::default() };
+        client.list(range).await.map_err(Error::while_listing(self.revision))
     }
 
     /// It is only a hint, and the user may lack the permission for it.
@@ -164,7 +211,7 @@ impl<'a> Plan<'a> {
         client: &Client,
         positions: Range<usize>,
         show: Show<'_>,
-        progress: &Progress,
+        progress: Progress<'_>,
     ) -> Result<()> {
         let mut pending = vec![positions];
         while let Some(part) = pending.pop() {
@@ -173,9 +220,9 @@ impl<'a> Plan<'a> {
                 1 => Scope::Key.range(&self.input.key(part.start)),
                 _ => (self.input.key(part.start), [&self.input.key(part.end - 1)[..], b"\0"].concat().into()),
             };
-            match Keys::list(client, &range, self.revision).await {
-                Ok(Keys::Cluster(listing)) if listing.key_count() > 2 * part.len() as u64 + OTHER_KEYS_MAX => {}
-                Err(past::Error::Client(error)) if part.len() > 1 && error.code() == Some(Code::PermissionDenied) => {}
+            match self.list(client, range).await {
+                Ok(listing) if listing.key_count() > 2 * part.len() as u64 + OTHER_KEYS_MAX => {}
+                Err(Error::Client(error)) if part.len() > 1 && error.code() == Some(Code::PermissionDenied) => {}
                 keys => {
                     self.compare(keys?, part, false, show, progress).await?;
                     continue;
@@ -190,18 +237,19 @@ impl<'a> Plan<'a> {
     /// Compares entries with the keys of a range that contains them. `prunes` deletes its other keys.
     async fn compare(
         &mut self,
-        mut keys: Keys,
+        mut keys: Listing,
         positions: Range<usize>,
         prunes: bool,
         show: Show<'_>,
-        progress: &Progress,
+        progress: Progress<'_>,
     ) -> Result<()> {
-        self.revision = keys.point().revision;
+        self.revision = keys.revision();
+        let failed = Error::while_listing(self.revision);
         for at in positions {
             let key = self.input.key(at);
             let mut current = None;
-            while keys.peek().await?.is_some_and(|kv| kv.key <= key) {
-                match keys.next().await? {
+            while keys.peek().await.map_err(failed)?.is_some_and(|kv| kv.key <= key) {
+                match keys.recv().await.map_err(failed)? {
                     Some(kv) if kv.key == key => current = Some(kv),
                     Some(kv) if prunes => self.delete(kv, show)?,
                     _ => {}
@@ -211,11 +259,11 @@ impl<'a> Plan<'a> {
             self.put(at, current, show)?;
 
             if at % PROGRESS_KEYS == 0 {
-                progress.set(format!("compared {} of {}", grouped(at as u64), count(self.input.len() as u64, "key")));
+                progress(format!("compared {} of {}", grouped(at as u64), count(self.input.len() as u64, "key")));
             }
         }
 
-        while prunes && let Some(kv) = keys.next().await? {
+        while prunes && let Some(kv) = keys.recv().await.map_err(failed)? {
             self.delete(kv, show)?;
         }
         Ok(())
@@ -244,9 +292,10 @@ impl<'a> Plan<'a> {
             self.counts.protected += 1;
             return Ok(());
         }
-        let action = Action::Delete(narrow(self.pruned.len()));
-        self.pruned.push(Entry { key: &current.key, ..Entry::default() });
-        self.add(Change { before: Some(current), after: None }, action, show)
+        if !self.input.allows_partial_name {
+            check_name(self.input.prune.as_deref().unwrap_or_default(), &current.key)?;
+        }
+        self.add(Change { before: Some(current), after: None }, Action::Delete(narrow(self.pruned.len())), show)
     }
 
     fn add(&mut self, change: Change, action: Action, show: Show) -> Result<()> {
@@ -254,10 +303,19 @@ impl<'a> Plan<'a> {
             self.nodes.push(change);
             return Ok(());
         }
+
+        check_value(&change)?;
+        match (&change.before, &change.after) {
+            (_, None) => self.pruned.push(Entry { key: change.key(), ..Entry::default() }),
+            (Some(old), Some(new)) if breaks_json(&old.value, &new.value) => self.broken_json.push(new.key.clone()),
+            _ => {}
+        }
+
         let seen = change.before.as_ref().map_or(0, |kv| kv.mod_revision);
         self.steps.push(Step { action, seen, lease: change.after.as_ref().map_or(0, |kv| kv.lease) });
         self.counts.add(&change);
-        show(&change)
+        show(&change);
+        Ok(())
     }
 
     fn written(&self, at: usize, lease: i64) -> KeyValue {

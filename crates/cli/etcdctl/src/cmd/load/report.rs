@@ -1,15 +1,16 @@
 //! What `load` prints: the preview and the outcome.
 
+use changes::load::{Counts, Plan};
+use changes::{Change, Writer};
 use cmdline::fail::Result;
 use cmdline::out;
 use inspect::words::{count, grouped};
-use past::{Change, Writer};
 use serde_json::json;
 use syntax::shell_bytes;
 
-use super::plan::{Counts, Plan};
+use crate::cmd::apply::print_undo;
 use crate::cmd::confirm::{PREVIEW_MAX, not_shown};
-use crate::print::keys::{base64, change_text, kind};
+use crate::print::keys::{base64, change_text, kind, name};
 
 /// Output is written in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
@@ -21,21 +22,23 @@ pub struct Preview {
     shown: usize,
     shown_max: usize,
     text: String,
+    /// After a failure, nothing more is printed.
+    printed: Result<()>,
 }
 
 impl Preview {
     pub fn new(view: k8s::View, is_dry: bool, is_json: bool) -> Preview {
         let shown_max = if is_dry { usize::MAX } else { PREVIEW_MAX };
-        Preview { view, is_json, shown: 0, shown_max, text: String::new() }
+        Preview { view, is_json, shown: 0, shown_max, text: String::new(), printed: Ok(()) }
     }
 
-    pub fn show(&mut self, change: &Change) -> Result<()> {
-        if self.is_json || self.shown == self.shown_max {
-            return Ok(());
+    pub fn show(&mut self, change: &Change) {
+        if self.is_json || self.shown == self.shown_max || self.printed.is_err() {
+            return;
         }
         self.shown += 1;
         self.text += &change_text(change, Some(self.view));
-        write_piece(&mut self.text)
+        self.printed = write_piece(&mut self.text);
     }
 
     /// Prints the summary.
@@ -43,6 +46,8 @@ impl Preview {
         if self.is_json {
             return Ok(());
         }
+        self.printed?;
+
         let Counts { created, changed, deleted, unchanged, protected, without_lease, expired } = plan.counts;
         let mut text = self.text;
         text.extend(not_shown(plan.len() - self.shown));
@@ -78,30 +83,28 @@ fn write_piece(text: &mut String) -> Result<()> {
     if text.len() < PIECE_BYTES { Ok(()) } else { out::write(std::mem::take(text).as_bytes()) }
 }
 
-/// How to undo a load.
-pub struct Undoing {
-    pub command: String,
-    /// The time in which it also undoes the changes of others, if there is one.
-    pub others: Option<&'static str>,
+/// Names the keys whose valid JSON is replaced by something else.
+pub fn warn_of_json(plan: &Plan) {
+    for key in plan.broken_json.iter().take(PREVIEW_MAX) {
+        out::warning(&format!("the value of {} is valid JSON, and the new one is not", name(key)));
+    }
 }
 
-pub fn outcome(writer: &Writer, undo: Option<&Undoing>) -> Result<()> {
-    let Some(Undoing { command, others }) = undo else { return Ok(()) };
+pub fn outcome(writer: &Writer, undo: Option<&str>) -> Result<()> {
     if writer.applied() > 0 {
         let keys = count(writer.applied() as u64, "key");
         out::line(&format!("Loaded {keys} in {}.", count(writer.txns() as u64, "transaction")))?;
     }
-    let others = others.map(|time| format!(" That also undoes what others have changed there {time}."));
-    out::line(&format!("To undo it, run `{command}`.{}", others.unwrap_or_default()))
+    print_undo(undo)
 }
 
 /// All of the output for a program. It has no values, so that it can go into the log of a job.
-pub fn json(plan: &Plan, writer: &Writer, is_atomic: bool, undo: Option<&Undoing>) -> Result<()> {
+pub fn json(plan: &Plan, writer: &Writer, is_atomic: bool, undo: Option<&str>) -> Result<()> {
     let Counts { created, changed, deleted, unchanged, protected, without_lease, expired } = plan.counts;
     let summary = json!({
         "revision": plan.revision, "created": created, "changed": changed, "deleted": deleted, "unchanged": unchanged,
         "skipped": protected + without_lease + expired, "applied": writer.applied(),
-        "atomic": is_atomic && writer.txns() <= 1, "undo": undo.map(|undo| &undo.command),
+        "atomic": is_atomic && writer.txns() <= 1, "undo": undo,
     });
 
     let mut text = r#"{"changes":["#.to_owned();

@@ -72,14 +72,16 @@ async fn a_change_during_the_question_is_kept_and_the_load_can_be_undone_or_repe
 
 pub async fn low_limits(store: &Store) {
     let loaded = store.load("--yes", &numbered("/low/", 11, "x"));
-    loaded.expect(0, &["not atomic", "If the load is interrupted", "Loaded 11 keys in 3 transactions"]);
+    loaded.expect(0, &["not atomic", "If this is interrupted", "Loaded 11 keys in 3 transactions"]);
     let loaded = store.load("--yes", &numbered("/low/", 10, "z"));
     assert!(!loaded.expect(0, &["in 1 transaction."]).stdout.contains("not atomic"));
 
     let revision = store.revision().await;
     for bytes in [30_000, 3_000_000] {
         let file = numbered("/low/", 300, "w").replace("0200: w", &format!("0200: {}", "w".repeat(bytes)));
-        store.load("--yes", &file).expect(1, &["the key /low/0200", "is too large", "nothing was changed"]);
+        for flag in ["--yes", "--dry-run"] {
+            store.load(flag, &file).expect(1, &["the key /low/0200", "is too large", "nothing was changed"]);
+        }
     }
     assert_eq!(store.revision().await, revision);
 }
@@ -106,6 +108,10 @@ pub async fn permissions(store: &Store) {
     store.run(&format!("{ROOT} role grant-permission own readwrite /zone/ --prefix")).await.expect(0, &[]);
     let within = many.replace("complete: true", "  /seen/a: 1\n  /zone/a: a longer value");
     store.load(friend, &within).expect(1, &["permission denied for a key from", "to /zone/a; nothing was changed"]);
+    store.load("--user=friend:f --dry-run", &within).expect(1, &["created /seen/a", "permission denied"]);
+    let seen = store.run(&format!("{ROOT} put /seen/a 1 -w json")).await.json()["header"]["revision"].as_i64().unwrap();
+    let revert = format!("--user=friend:f revert /seen/a --rev {} --delete-new --dry-run", seen - 1);
+    store.run(&revert).await.expect(1, &["deleted /seen/a", "permission denied for the key /seen/a"]);
     assert_eq!(store.run("--user=friend:f dump /own/").await.stdout, numbered("/own/", 2, "x"));
     store.run("--user=friend:f dump /").await.expect(1, &["permission denied"]);
     store.run("--user=friend:f grep x /").await.expect(2, &["permission denied"]);
@@ -123,7 +129,40 @@ async fn the_preview_masks_secrets() {
     let file = store.run("dump /a/").await.stdout;
     store.load("--dry-run --dest-prefix /b/", &file).expect(0, &["password: (masked)"]);
     assert!(!store.load("--dry-run --dest-prefix /b/ --show-secrets", &file).expect(0, &[]).stdout.contains("masked"));
-    store.load("--dry-run --dest-prefix /b", &file).expect(0, &["so /a/secret becomes /bsecret"]);
+    store.load("--dry-run --dest-prefix /b", &file).expect(1, &["so /a/secret becomes /bsecret", "--partial-name"]);
+    store.load("--dry-run --dest-prefix /b --partial-name", &file).expect(0, &["created /bsecret"]);
+}
+
+#[tokio::test]
+async fn a_value_that_a_tool_or_a_person_has_damaged_is_not_loaded_in_silence() {
+    let store = Store::start("load-damaged").await;
+    store.put("/a/bytes", b"\xff\0\x01").await;
+    store.put("/a/json", "[1]").await;
+    let revision = store.put("/a/secret", SECRET).await;
+
+    let dump = store.run("dump /a/").await.stdout;
+    store.load("--yes", &dump.replace("!!binary ", "")).expect(1, &["has lost its tags"]);
+    store.load("--yes", "keys:\n  /a/bytes: /wAB\n").expect(1, &["/a/bytes is the base64 of its current one"]);
+    store.load("--yes", "keys:\n  /a/secret: x\n").expect(1, &["kubectl edit"]);
+    store.load("", "keys:\n  /a/json: '[1'\n").expect(1, &["/a/json is valid JSON, and the new one is not"]);
+    assert_eq!(store.revision().await, revision);
+}
+
+#[tokio::test]
+async fn a_load_fails_if_another_client_has_made_the_keys_differ_from_the_file() {
+    let store = Store::start("load-missed").await;
+    std::fs::write(store.path("keys.yaml"), numbered("/a/", 2, "x")).unwrap();
+    for (key, exit) in [("/a/0000", "exit 1"), ("/a/added", "exit 1"), ("/b", "exit 0")] {
+        store.load("--yes --prune /a/", &numbered("/a/", 1, "x")).expect(0, &[]);
+        let mut terminal = Terminal::run(&mut store.shell("etcdctl load keys.yaml --prune /a/; echo exit $?"), 300);
+        terminal.wait_for(&["Change 1 key? [y/N]"]);
+
+        store.put(key, "theirs").await;
+        terminal.type_keys(b"y\n");
+        let screen = terminal.wait_for(&["Loaded 1 key", "To undo it", exit]);
+        assert_eq!(screen.contains(&format!("{key} was changed by another client")), exit == "exit 1", "{screen}");
+        assert_eq!(store.get(key).await.unwrap().value, "theirs");
+    }
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ mod grep;
 mod load;
 mod prune;
 mod support;
+mod undo;
 
 #[cfg(feature = "all")]
 mod with_etcd {
@@ -23,6 +24,7 @@ mod with_etcd {
             prune::leases(&store).await;
             edit::exact_bytes(&store).await;
             grep::lines(&store).await;
+            undo::beside_a_writer(&store).await;
             load::permissions(&store).await;
         }
     }

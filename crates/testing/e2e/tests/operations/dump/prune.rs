@@ -24,6 +24,9 @@ async fn pruning_needs_a_whole_file_that_covers_the_prefix() {
         ("--prune /a/ --source-prefix /a/b/", whole, "covers only the prefix \"/a/b/\""),
         ("--prune /a/ --dest-prefix /n/", whole, "covers only the prefix \"/n/\""),
         ("--prune /a/", typed, "add --source-prefix=/a/"),
+        ("--prune /a", typed, "give --prune=/a/ --source-prefix=/a/"),
+        ("--prune /a --source-prefix /a", typed, "/a ends inside a name, so it also reaches /ab"),
+        ("--source-prefix /a --dest-prefix /n", "keys:\n  /ab: y\n", "/n ends inside a name, so it also reaches /nb"),
         ("--source-prefix /n/", typed, "line 2: the key /a/b/1 does not begin with"),
     ] {
         store.load(&format!("--yes {flags}"), file).expect(1, &[message]);
@@ -37,6 +40,11 @@ async fn pruning_needs_a_whole_file_that_covers_the_prefix() {
     store.load("--yes --prune /a/b/", whole).expect(0, &["Nothing to change"]);
     store.load("--yes --prune /a/c/ --source-prefix /a/", typed).expect(0, &[]);
     assert_eq!(store.contents("/").await, "a/b/1=x ab=x n/b/1=x");
+
+    let before = store.revision().await;
+    store.load("--yes --prune /a --source-prefix /a --partial-name", typed).expect(0, &["deleted /ab"]);
+    store.run(&format!("revert --yes --prefix /a --rev {before}")).await.expect(1, &["also reaches /ab"]);
+    store.run(&format!("revert --yes --prefix /a --rev {before} --partial-name")).await.expect(0, &["created /ab"]);
 }
 
 pub async fn leases(store: &Store) {
