@@ -29,7 +29,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::address::{Address, Location};
 use crate::cause::Reason;
-use crate::config::{Config, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Tls};
+use crate::config::{Config, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Server, Tls};
 use crate::error::{Error, Result};
 use crate::liveness::{HEADER_BYTES, Liveness};
 use crate::resolver::Resolver;
@@ -57,6 +57,7 @@ const HANDSHAKE_TIMED_OUT: &str = "it accepts connections but does not respond; 
 #[derive(Debug)]
 pub(crate) struct Dialer {
     address: Address,
+    server: Option<Server>,
     tls: Option<Arc<tls::Client>>,
     transport: Endpoint,
     timeout: Duration,
@@ -101,7 +102,16 @@ impl Dialer {
             .user_agent(concat!("quorate-client/", env!("CARGO_PKG_VERSION")))
             .map_err(|error| bad(&error))?;
         let (timeout, connections_made) = (config.connect_timeout, AtomicUsize::new(0));
-        Ok(Self { address, tls, transport, timeout, ping_interval, ping_timeout, connections_made })
+        Ok(Self {
+            address,
+            server: config.server.clone(),
+            tls,
+            transport,
+            timeout,
+            ping_interval,
+            ping_timeout,
+            connections_made,
+        })
     }
 
     /// Connects and completes the HTTP/2 handshake. Also returns the server's initial limit on streams.
@@ -139,6 +149,12 @@ impl Dialer {
     }
 
     async fn socket(&self) -> std::result::Result<Socket, Reason> {
+        if let Some(Server(serve)) = &self.server {
+            let (near, far) = UnixStream::pair().map_err(Reason::of)?;
+            serve.0(far.into_std().map_err(Reason::of)?);
+            return Ok(Socket::Unix(near));
+        }
+
         match &self.address.location {
             Location::Tcp(host) => {
                 let mut connector = HttpConnector::new_with_resolver(Resolver);

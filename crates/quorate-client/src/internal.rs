@@ -4,6 +4,10 @@ mod connector;
 mod metrics;
 pub mod relay;
 
+use std::os::unix::net::UnixStream;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use proto::methods::path;
 use proto::quoratepb::{ReportBackupRequest, ReportBackupResponse};
@@ -13,7 +17,7 @@ pub use tls::{Encrypted, Stream};
 pub use self::connector::{ConnectError, Connector};
 pub use self::metrics::Page;
 use crate::call::{Client, Retry};
-use crate::config::{Config, Credentials, Tls};
+use crate::config::{Config, Credentials, Server, Tls};
 use crate::error::Result;
 use crate::queue::{OnError, Waiter};
 use crate::range::{FROM_KEY, prefix_end};
@@ -21,6 +25,11 @@ use crate::session::Session;
 
 #[doc(hidden)]
 impl Client {
+    /// A client whose connections are pairs of sockets. `serve` gets the other end of each, which does not block.
+    pub fn served_by(config: Config, serve: impl Fn(UnixStream) + Send + Sync + 'static) -> Result<Self> {
+        Self::new(Config { server: Some(Server(Arc::new(AssertUnwindSafe(Box::new(serve))))), ..config })
+    }
+
     /// A client with the same settings for another cluster, with different TLS settings and credentials.
     pub fn elsewhere(&self, endpoints: Vec<String>, tls: Option<Tls>, user: Option<Credentials>) -> Result<Self> {
         Self::new(Config { tls, credentials: user, ..self.config_for(endpoints) })

@@ -28,6 +28,9 @@ pub enum Error {
         /// The revision before the first txn.
         revision: i64,
     },
+    /// An undo does not fit the memory that it may use.
+    #[error("these changes are too large to be undone here")]
+    TooLarge,
     /// The txns of a record are not in the cluster's history.
     #[error("these changes were made in another cluster, or before this one was restored")]
     OtherHistory,

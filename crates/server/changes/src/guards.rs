@@ -69,10 +69,10 @@ pub(crate) fn check_value(change: &Change) -> Result<(), Refusal> {
 
 /// Refuses a value that an editor may not save as it has read it.
 pub fn check_editable(key: &Bytes, value: &[u8]) -> Result<(), Refusal> {
-    let Some(text) = text(value) else {
-        let refusal = if is_kubernetes(value) { Refusal::Kubernetes } else { Refusal::NotText };
-        return Err(refusal(key.clone()));
-    };
+    if is_binary_object(value) {
+        return Err(Refusal::Kubernetes(key.clone()));
+    }
+    let text = text(value).ok_or_else(|| Refusal::NotText(key.clone()))?;
 
     let [returns, feeds, pairs] = ["\r", "\n", "\r\n"].map(|end| text.matches(end).count());
     if returns > 0 && (returns != pairs || feeds != pairs) {
@@ -81,12 +81,18 @@ pub fn check_editable(key: &Bytes, value: &[u8]) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Whether an object or an array of JSON is replaced by text that is neither.
-pub fn breaks_json(before: &[u8], after: &[u8]) -> bool {
-    let is_document = |value: &[u8]| {
-        matches!(value.trim_ascii_start(), [b'{' | b'[', ..]) && serde_json::from_slice::<IgnoredAny>(value).is_ok()
+/// If an object or an array of JSON is replaced by text that is neither: why, without any part of the value.
+pub fn broken_json(before: &[u8], after: &[u8]) -> Option<String> {
+    let flaw = |value: &[u8]| match value.trim_ascii_start() {
+        [b'{' | b'[', ..] => serde_json::from_slice::<IgnoredAny>(value).err().map(|error| error.to_string()),
+        _ => Some("it does not begin with a brace or a bracket".to_owned()),
     };
-    !is_document(after) && is_document(before)
+    if flaw(before).is_none() { flaw(after) } else { None }
+}
+
+/// Whether the value is an object of Kubernetes in protobuf or CBOR, or an encrypted one.
+pub fn is_binary_object(value: &[u8]) -> bool {
+    value.starts_with(b"k8s\0") || matches!(k8s::decode(value), Decoded::Encrypted { .. } | Decoded::Cbor)
 }
 
 /// The value, unless it is binary.

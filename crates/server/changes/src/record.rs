@@ -38,6 +38,8 @@ pub enum Line {
     Applied(i64),
     /// That txn had no effect.
     Failed,
+    /// A txn without a digest has written this revision. The console reports a single change in this way.
+    Wrote(i64),
     /// Nothing remains to be repeated.
     Complete,
 }
@@ -61,6 +63,7 @@ impl Line {
             ["key", name] => region(Scope::Key, name),
             ["sent", digest] => hex(digest).map(Line::Sent),
             ["applied", revision] => revision.parse().ok().map(Line::Applied),
+            ["wrote", revision] => revision.parse().ok().map(Line::Wrote),
             ["failed"] => Some(Line::Failed),
             ["complete"] => Some(Line::Complete),
             _ => None,
@@ -79,6 +82,7 @@ impl fmt::Display for Line {
             }
             Line::Sent(digest) => writeln!(out, "sent {digest:016x}"),
             Line::Applied(revision) => writeln!(out, "applied {revision}"),
+            Line::Wrote(revision) => writeln!(out, "wrote {revision}"),
             Line::Failed => writeln!(out, "failed"),
             Line::Complete => writeln!(out, "complete"),
         }
@@ -105,7 +109,7 @@ pub struct Record {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Txn {
-    pub digest: u64,
+    pub digest: Option<u64>,
     /// A revision before its own.
     pub after: i64,
     /// Unknown if no answer has arrived.
@@ -125,7 +129,12 @@ impl Record {
                     latest = Some(revision);
                 }
                 (Line::Region(region), Some(_), _) => record.regions.push(region),
-                (Line::Sent(digest), Some(after), _) => record.txns.push(Txn { digest, after, revision: None }),
+                (Line::Sent(digest), Some(after), _) => {
+                    record.txns.push(Txn { digest: Some(digest), after, revision: None })
+                }
+                (Line::Wrote(revision), Some(after), _) if revision > after => {
+                    record.txns.push(Txn { digest: None, after: revision - 1, revision: Some(revision) });
+                }
                 (Line::Applied(revision), _, Some(txn)) if revision > txn.after => {
                     *txn = Txn { after: revision - 1, revision: Some(revision), ..*txn };
                     latest = Some(revision);
@@ -153,7 +162,7 @@ mod tests {
 
     /// Records outlast the program that has written them.
     const FORMAT_1: &str = "begin 87f4 41\nprefix L2E=\nsent 0000000000000001\napplied 43\nsent 0000000000000002\n\
-                            begin 87f4 50\nkey L2Ev\nkey L2I=\nsent 0000000000000003\nfailed\ncomplete\n";
+                            begin 87f4 50\nkey L2Ev\nkey L2I=\nsent 0000000000000003\nfailed\nwrote 52\ncomplete\n";
 
     #[test]
     fn a_record_has_the_txns_that_may_have_had_an_effect() {
@@ -164,7 +173,11 @@ mod tests {
         let expected = Record {
             cluster: 0x87f4,
             regions: vec![region("/a", Scope::Prefix), region("/b", Scope::Key)],
-            txns: vec![Txn { digest: 1, after: 42, revision: Some(43) }, Txn { digest: 2, after: 43, revision: None }],
+            txns: vec![
+                Txn { digest: Some(1), after: 42, revision: Some(43) },
+                Txn { digest: Some(2), after: 43, revision: None },
+                Txn { digest: None, after: 51, revision: Some(52) },
+            ],
             is_complete: true,
         };
         assert_eq!(Record::parse(FORMAT_1), Ok(expected));

@@ -39,26 +39,36 @@ struct Write {
 }
 
 impl Write {
+    fn size_bytes(&self) -> usize {
+        let size = |kv: &KeyValue| kv.key.len() + kv.value.len();
+        size_of::<Fate>() + size(&self.kv) + self.previous.as_ref().map_or(0, size)
+    }
+
     fn digest(&self) -> u64 {
         digest(&self.kv.key, (self.kv.version > 0).then_some(&self.kv.value))
     }
 }
 
 impl Undo {
-    /// Reads the history of the record's regions since its first txn.
-    pub async fn plan(client: &Client, request_timeout: Duration, record: &Record) -> Result<Undo> {
+    /// Reads the history of the record's regions since its first txn. Fails if the versions take more than `bytes_max`.
+    pub async fn plan(client: &Client, request_timeout: Duration, record: &Record, bytes_max: usize) -> Result<Undo> {
         let history = History { client, request_timeout, record };
         let own = history.own_revisions().await?;
         let Some(first) = own.keys().next() else { return Ok(Undo::default()) };
 
         let mut found = BTreeMap::<i64, u64>::new();
         let mut fates = BTreeMap::<Bytes, Fate>::new();
+        let mut bytes = 0;
         let mut follow = |write: Write| {
             if !own.contains_key(&write.kv.mod_revision) {
                 fates.entry(write.kv.key).and_modify(|fate| *fate = Fate::Overwritten);
                 return;
             }
             add(&mut found, &write);
+            bytes += write.size_bytes();
+            if bytes > bytes_max {
+                return;
+            }
 
             let kv = detached(write.kv);
             let earlier = match fates.remove(&kv.key) {
@@ -68,7 +78,13 @@ impl Undo {
             fates.insert(kv.key.clone(), Fate::Own { earlier, current: (kv.version > 0).then_some(kv) });
         };
         history.read(first - 1, &mut follow).await?;
-        if found != own {
+        if bytes > bytes_max {
+            return Err(Error::TooLarge);
+        }
+        let is_found = |(revision, digest): (_, &Option<u64>)| {
+            found.get(revision).is_some_and(|found| digest.is_none_or(|digest| digest == *found))
+        };
+        if !own.iter().all(is_found) {
             return Err(Error::OtherHistory);
         }
 
@@ -104,16 +120,17 @@ struct History<'a> {
 impl History<'_> {
     /// The revisions of the record's txns, with their digests. One without an answer is the first later revision that
     /// has made exactly its writes.
-    async fn own_revisions(&self) -> Result<BTreeMap<i64, u64>> {
+    async fn own_revisions(&self) -> Result<BTreeMap<i64, Option<u64>>> {
         let txns = &self.record.txns;
-        let mut own: BTreeMap<i64, u64> = txns.iter().filter_map(|txn| Some((txn.revision?, txn.digest))).collect();
+        let mut own: BTreeMap<_, _> = txns.iter().filter_map(|txn| Some((txn.revision?, txn.digest))).collect();
         let unanswered = || txns.iter().filter(|txn| txn.revision.is_none());
         let Some(after) = unanswered().map(|txn| txn.after).min() else { return Ok(own) };
 
         let mut digests = BTreeMap::new();
         self.read(after, &mut |write| add(&mut digests, &write)).await?;
         for txn in unanswered() {
-            own.extend(digests.range(txn.after + 1..).find(|(_, digest)| **digest == txn.digest));
+            let same = digests.range(txn.after + 1..).find(|(_, digest)| Some(**digest) == txn.digest);
+            own.extend(same.map(|(revision, _)| (*revision, txn.digest)));
         }
         Ok(own)
     }
@@ -142,8 +159,11 @@ impl History<'_> {
             let mut pass_on = |event: proto::mvccpb::Event| {
                 receive(Write { kv: event.kv.unwrap_or_default(), previous: event.prev_kv });
             };
-            if replay.run(self.client, &mut pass_on).await?.is_some() {
-                return Err(Error::Compacted { revision: after });
+            match replay.run(self.client, &mut pass_on).await {
+                Ok(None) => {}
+                Ok(Some(_)) => return Err(Error::Compacted { revision: after }),
+                Err(Error::Client(error)) if error.kind() == ErrorKind::MessageTooLarge => return Err(Error::TooLarge),
+                Err(error) => return Err(error),
             }
 
             // After a compaction, an event lacks its previous version, as if it had created the key.

@@ -131,6 +131,29 @@ impl Writer {
         batch
     }
 
+    /// The txn of one batch.
+    pub fn txn(&self, changes: &[Change]) -> TxnRequest {
+        let write = |change: &Change| {
+            let key = change.key().clone();
+            let request = match &change.after {
+                Some(old) => Request::RequestPut(PutRequest {
+                    key,
+                    value: old.value.clone(),
+                    lease: old.lease,
+                    ..Default::default()
+                }),
+                None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() }),
+            };
+            RequestOp { request: Some(request) }
+        };
+        let compare = changes.iter().map(|change| unchanged(change.key(), change.before.as_ref()));
+        TxnRequest {
+            compare: compare.chain(self.guards.iter().cloned()).collect(),
+            success: changes.iter().map(write).collect(),
+            failure: Vec::new(),
+        }
+    }
+
     /// Whether the changes fit one txn.
     pub fn is_atomic(&self, changes: impl Iterator<Item = Change>) -> bool {
         let mut changes = changes.peekable();
@@ -186,7 +209,7 @@ impl Writer {
         let mut rest = &blanks[..];
         while !rest.is_empty() {
             let keys = rest.len().min(self.keys_max - self.guards.len());
-            match self.client.txn(txn(&rest[..keys], &self.guards)).await {
+            match self.client.txn(self.txn(&rest[..keys])).await {
                 Ok(_) => rest = &rest[keys..],
                 Err(error) if keys > 1 && is_too_large(&error) => self.keys_max = keys / 2 + self.guards.len(),
                 Err(error) => return Err(error),
@@ -209,7 +232,7 @@ impl Writer {
             progress(done.clone());
 
             record(Line::sent(batch));
-            let refusal = match self.client.txn(txn(batch, &self.guards)).await {
+            let refusal = match self.client.txn(self.txn(batch)).await {
                 Ok(response) if response.succeeded => {
                     let revision = response.header.unwrap_or_default().revision;
                     record(Line::Applied(revision));
@@ -256,27 +279,5 @@ fn unchanged(key: &Bytes, seen: Option<&KeyValue>) -> Compare {
         target: CompareTarget::Mod.into(),
         target_union: Some(TargetUnion::ModRevision(seen.map_or(0, |kv| kv.mod_revision))),
         ..Compare::default()
-    }
-}
-
-fn txn(changes: &[Change], guards: &[Compare]) -> TxnRequest {
-    let write = |change: &Change| {
-        let key = change.key().clone();
-        let request = match &change.after {
-            Some(old) => Request::RequestPut(PutRequest {
-                key,
-                value: old.value.clone(),
-                lease: old.lease,
-                ..Default::default()
-            }),
-            None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() }),
-        };
-        RequestOp { request: Some(request) }
-    };
-    let compare = changes.iter().map(|change| unchanged(change.key(), change.before.as_ref()));
-    TxnRequest {
-        compare: compare.chain(guards.iter().cloned()).collect(),
-        success: changes.iter().map(write).collect(),
-        failure: Vec::new(),
     }
 }

@@ -151,6 +151,17 @@ impl Gateway {
     }
 }
 
+/// An encoded request of the RPC with this path, in the JSON that the gateway reads.
+///
+/// # Panics
+/// If there is no such RPC, or the message is not its request.
+pub fn request_json(rpc: &str, message: Bytes) -> String {
+    let method = proto::methods::METHODS.iter().find(|method| method.path == rpc).expect("the RPC exists");
+    let mut json = Vec::new();
+    assert!(encode(&schema::types(method).0, message, &mut json).is_ok(), "the message is a request of {rpc}");
+    String::from_utf8(json).expect("JSON is UTF-8")
+}
+
 /// Counts a call that can last without end, or refuses it. Other calls need no more than the memory of their
 /// connection, so that watches cannot lock them out.
 fn admit(method: &Method) -> Result<Option<Holding>, Failure> {

@@ -47,7 +47,10 @@ const ALLOWED: &[(&str, &str)] = &[
     ("peer", "grpc fair net telemetry member store raft proto"),
     ("node", "peer auth fair traces net offline telemetry member store raft disk proto"),
     ("v2", "node peer fair net telemetry member store raft proto"),
-    ("api", "inspect v2 node gateway grpc auth fair traces net telemetry member store raft disk proto"),
+    (
+        "api",
+        "changes quorate-client inspect v2 node gateway grpc auth fair traces net telemetry member store raft disk proto",
+    ),
     ("changes", "inspect quorate-client proto"),
     ("proxy", "quorate-client grpc fair net telemetry proto"),
     ("quorate", "api v2 config node peer fair net telemetry quorate-client offline member store disk proto"),

@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use changes::guards::{breaks_json, check_editable};
+use changes::guards::{broken_json, check_editable};
 use changes::{Change, WriteError, Writer};
 use clap::ArgMatches;
 use cmdline::cancellation::{Cancellation, Cancelled};
@@ -92,8 +92,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
     let write = async {
         ended?;
-        if breaks_json(&current.value, value) {
-            out::warning("the value was valid JSON, and is not any more");
+        if let Some(reason) = broken_json(&current.value, value) {
+            out::warning(&format!("the value was valid JSON, and is not any more: {reason}"));
             ask(matches, (!is_json).then_some("Write it?"))?;
         }
         cancellation.or(write(&session, current, value)).await.unwrap_or_else(|signal| Err(signal.failure("")))

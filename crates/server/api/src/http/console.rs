@@ -4,14 +4,15 @@
 //! causes a request, so the origin of each request is checked. Nothing in a request tells a browser from a proxy that
 //! lends its certificate to every visitor, so the certificate counts only if its user has [`ROLE`].
 
-use super::{conversion, decoding, key_files};
+use super::caller::Caller;
+use super::{conversion, decoding, key_files, plans};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use gateway::Gateway;
 use grpc::HttpBody;
 use http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN, REFERRER_POLICY,
-    X_CONTENT_TYPE_OPTIONS,
+    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN,
+    REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
@@ -25,7 +26,7 @@ const ROOT: &str = "/console";
 /// The paths of the gateway follow this.
 pub(crate) const API: &str = "/console/api";
 /// The other paths below [`API`].
-const CONVERSIONS: [&str; 3] = [decoding::PATH, key_files::READ, key_files::WRITE];
+const CONVERSIONS: [&str; 5] = [decoding::PATH, decoding::CHECK, key_files::WRITE, plans::LOAD, plans::UNDO];
 /// How often a watch is asked for its progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -74,7 +75,7 @@ pub(super) async fn answer(
     gateway: &Gateway,
     mut head: Parts,
     body: HttpBody,
-    request_bytes_max: usize,
+    mut caller: Caller,
     accepts_certificate: bool,
     refuse: impl FnOnce(Response<Bytes>) -> Response<HttpBody>,
 ) -> Response<HttpBody> {
@@ -87,11 +88,17 @@ pub(super) async fn answer(
             head.uri = uri;
             if !accepts_certificate || PROXY_HEADERS.iter().any(|name| head.headers.contains_key(*name)) {
                 head.headers.insert(FROM_GATEWAY, HeaderValue::from_static("*/*"));
+                caller.client.common_name = None;
             }
+            caller.token =
+                head.headers.get(AUTHORIZATION).map(|token| String::from_utf8_lossy(token.as_bytes()).into());
+
+            let request_bytes_max = caller.handle.settings().max_request_bytes;
             match head.uri.path() {
                 decoding::PATH => conversion::answer(gateway, head, body, request_bytes_max, decoding::decode).await,
-                key_files::READ => conversion::answer(gateway, head, body, request_bytes_max, key_files::read).await,
+                decoding::CHECK => conversion::answer(gateway, head, body, request_bytes_max, decoding::check).await,
                 key_files::WRITE => conversion::answer(gateway, head, body, request_bytes_max, key_files::write).await,
+                plans::LOAD | plans::UNDO => plans::answer(gateway, caller, head, body).await,
                 "/v3/watch" => gateway.answer(Request::from_parts(head, with_progress_requests(body))).await,
                 _ => gateway.answer(Request::from_parts(head, body)).await,
             }

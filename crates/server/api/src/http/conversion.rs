@@ -51,37 +51,16 @@ struct Subject {
 /// `request_bytes_max` is the member's limit for a put. `convert` turns the body into the JSON of the response.
 pub(super) async fn answer(
     gateway: &Gateway,
-    mut head: Parts,
+    head: Parts,
     body: HttpBody,
     request_bytes_max: usize,
     convert: fn(&[u8]) -> Result<String>,
 ) -> Response<HttpBody> {
-    if head.method != Method::POST {
-        return method_not_allowed("POST").map(full_body);
-    }
-
     let bytes_max = request_bytes_max.saturating_mul(REQUEST_SIZE_FACTOR).min(BODY_BYTES_MAX);
-    let mut share = CONSOLE_REQUESTS.holding();
-    let body = match tokio::time::timeout(BODY_TIMEOUT, read(body, bytes_max, &mut share)).await {
-        Ok(Ok(Some(body))) => body,
-        Ok(Ok(None)) => {
-            let text = "too many bytes wait for decoding on all connections; try again later";
-            return error(StatusCode::TOO_MANY_REQUESTS, text).map(full_body);
-        }
-        Ok(Err(cause)) => return invalid(&cause),
-        Err(_) => return invalid(&"the body arrives too slowly"),
+    let (body, share) = match admit(gateway, head, body, bytes_max).await {
+        Ok(admitted) => admitted,
+        Err(refusal) => return *refusal,
     };
-    let subject: Subject = match serde_json::from_slice(&body) {
-        Ok(subject) => subject,
-        Err(cause) => return invalid(&cause),
-    };
-
-    head.uri = Uri::from_static("/v3/kv/range");
-    let range = json!({ "key": subject.key, "count_only": true, "serializable": true });
-    let permission = gateway.answer(Request::from_parts(head, full_body(range.to_string().into()))).await;
-    if permission.status() != StatusCode::OK {
-        return permission;
-    }
 
     let permit = CONVERTER.acquire().await;
     let converted = net::blocking(move || {
@@ -91,7 +70,40 @@ pub(super) async fn answer(
     converted.await.map_or_else(|cause| invalid(&cause), |answer| json(answer).map(full_body))
 }
 
-fn invalid(cause: &dyn std::fmt::Display) -> Response<HttpBody> {
+/// Reads the body, and checks that the caller may read the `key` of its first value. Returns it with its memory.
+pub(super) async fn admit(
+    gateway: &Gateway,
+    mut head: Parts,
+    body: HttpBody,
+    bytes_max: usize,
+) -> std::result::Result<(Vec<u8>, Holding), Box<Response<HttpBody>>> {
+    if head.method != Method::POST {
+        return Err(method_not_allowed("POST").map(full_body).into());
+    }
+
+    let mut share = CONSOLE_REQUESTS.holding();
+    let body = match tokio::time::timeout(BODY_TIMEOUT, read(body, bytes_max, &mut share)).await {
+        Ok(Ok(Some(body))) => body,
+        Ok(Ok(None)) => {
+            let text = "too many bytes wait for decoding on all connections; try again later";
+            return Err(error(StatusCode::TOO_MANY_REQUESTS, text).map(full_body).into());
+        }
+        Ok(Err(cause)) => return Err(invalid(&cause).into()),
+        Err(_) => return Err(invalid(&"the body arrives too slowly").into()),
+    };
+    let subject =
+        Subject::deserialize(&mut serde_json::Deserializer::from_slice(&body)).map_err(|cause| invalid(&cause))?;
+
+    head.uri = Uri::from_static("/v3/kv/range");
+    let range = json!({ "key": subject.key, "count_only": true, "serializable": true });
+    let permission = gateway.answer(Request::from_parts(head, full_body(range.to_string().into()))).await;
+    if permission.status() != StatusCode::OK {
+        return Err(permission.into());
+    }
+    Ok((body, share))
+}
+
+pub(super) fn invalid(cause: &dyn std::fmt::Display) -> Response<HttpBody> {
     error(StatusCode::BAD_REQUEST, &format!("invalid request: {cause}")).map(full_body)
 }
 

@@ -1,15 +1,17 @@
-//! `/console/api/decode`: shows the Kubernetes objects of a key as YAML.
+//! `/console/api/decode`: shows the Kubernetes objects of a key as YAML. `/check` applies the guards of an edit.
 //!
 //! The page sends values that it has read, because old ones may be compacted by now. The caller must still be allowed
 //! to read the key.
 
 use super::conversion::{Base64, Result};
+use changes::guards::{broken_json, is_binary_object};
 use k8s::{Decoded, Secrets, View};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// The path below that of the console's API.
+/// The paths below that of the console's API.
 pub(super) const PATH: &str = "/decode";
+pub(super) const CHECK: &str = "/check";
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -37,6 +39,12 @@ pub(super) fn decode(body: &[u8]) -> Result<String> {
         "has_managed_fields": has_managed_fields(&before) || has_managed_fields(&value),
     });
     Ok(answer.to_string())
+}
+
+pub(super) fn check(body: &[u8]) -> Result<String> {
+    let Arguments { before: Base64(before), value: Base64(value), .. } = serde_json::from_slice(body)?;
+    Ok(json!({ "is_binary_object": is_binary_object(&before), "broken_json": broken_json(&before, &value) })
+        .to_string())
 }
 
 fn identity(decoded: &Decoded) -> Value {

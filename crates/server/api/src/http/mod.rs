@@ -4,6 +4,7 @@
 //! HTTP/1 requests and HTTP/2 requests that are not gRPC get the same responses. The pages read no body and change no
 //! state.
 
+mod caller;
 pub(crate) mod console;
 mod conversion;
 mod cors;
@@ -13,6 +14,7 @@ mod health;
 mod hosts;
 mod key_files;
 mod paths;
+mod plans;
 mod probes;
 mod services;
 
@@ -112,8 +114,9 @@ impl Site {
         if let Some(gateway) = console {
             let is_accepted = common_name.is_some_and(|name| console::accepts_certificate(&self.handle, name));
             let refuse = |refusal| self.refuse(refusal);
-            return Box::pin(console::answer(gateway, head, body, settings.max_request_bytes, is_accepted, refuse))
-                .await;
+            let client = Client { is_console: true, uses_gateway: true, ..self.client.clone() };
+            let caller = caller::Caller { handle: self.handle.clone(), client, http: serve_non_grpc, token: None };
+            return Box::pin(console::answer(gateway, head, body, caller, is_accepted, refuse)).await;
         }
 
         let origin = cors::allowed(&settings.cors, &head.headers);

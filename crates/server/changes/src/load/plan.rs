@@ -15,7 +15,7 @@ use super::input::Input;
 use crate::change::{Change, Scope};
 use crate::error::{Error, Result};
 use crate::expiry::drop_ended_ttls;
-use crate::guards::{breaks_json, check_name, check_value};
+use crate::guards::{broken_json, check_name, check_value};
 
 /// A range is read as a whole if it has at most so many keys more than twice those of the file.
 const OTHER_KEYS_MAX: u64 = 1000;
@@ -307,7 +307,9 @@ impl<'a> Plan<'a> {
         check_value(&change)?;
         match (&change.before, &change.after) {
             (_, None) => self.pruned.push(Entry { key: change.key(), ..Entry::default() }),
-            (Some(old), Some(new)) if breaks_json(&old.value, &new.value) => self.broken_json.push(new.key.clone()),
+            (Some(old), Some(new)) if broken_json(&old.value, &new.value).is_some() => {
+                self.broken_json.push(new.key.clone())
+            }
             _ => {}
         }
 

@@ -51,7 +51,7 @@ impl Plan {
         })?;
 
         let client = session.timed();
-        let Undo { changes, changed_since } = Undo::plan(&client, session.command_timeout, &record).await?;
+        let Undo { changes, changed_since } = Undo::plan(&client, session.command_timeout, &record, usize::MAX).await?;
         let point = Point { revision: record.before().unwrap_or_default(), ..Point::default() };
         let plan = Plan { point, changes, changed_since, is_prefix: true, identity: hash(text), ..Plan::default() };
         plan.without_expired(&client).await

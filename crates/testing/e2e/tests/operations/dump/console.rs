@@ -1,4 +1,4 @@
-//! The console reads and writes the same files.
+//! The console writes the same files, and plans with the same code.
 
 use super::support::Store;
 use crate::inspect::support::enable_auth;
@@ -13,7 +13,7 @@ fn base64(text: &str) -> String {
 }
 
 #[tokio::test]
-async fn files_are_converted_for_those_who_may_read_a_key() {
+async fn files_are_written_and_planned_as_the_caller() {
     let store = Store::of("dump-console", our_program(), &["--enable-console"]).await;
     store.put("/own/a", "010").await;
     store.put_leased("/own/b", "x").await;
@@ -21,35 +21,50 @@ async fn files_are_converted_for_those_who_may_read_a_key() {
     let json = store.run("dump /own/ --leased -w json").await.stdout;
 
     enable_auth(store.member()).await;
-    let post = async |path: &str, token: &str, body: Value| {
+    let post = async |path: &str, token: &str, body: String| {
         let headers = [("x-quorate-console", "1"), ("authorization", token)];
         let headers = &headers[..1 + usize::from(!token.is_empty())];
         let path = format!("/console/api/{path}");
-        http1::ask(store.member().client_port, request("POST", &path, headers, body.to_string())).await
+        http1::ask(store.member().client_port, request("POST", &path, headers, body)).await
     };
-    let login = post("v3/auth/authenticate", "", json!({ "name": "friend", "password": "f" })).await.json();
+    let login = post("v3/auth/authenticate", "", json!({ "name": "friend", "password": "f" }).to_string()).await.json();
     let token = login["token"].as_str().expect("a token");
     let own = base64("/own/");
 
     let a = json!({ "key": base64("/own/a"), "value": base64("010") });
     let b = json!({ "key": base64("/own/b"), "value": base64("x"), "leased": true });
-    let download =
-        |format: &str, entries: Value| json!({ "key": own, "prefix": own, "format": format, "entries": entries });
+    let download = |format: &str, entries: Value| {
+        json!({ "key": own, "prefix": own, "format": format, "entries": entries }).to_string()
+    };
     assert_eq!(post("write-file", token, download("yaml", json!([b, a]))).await.json()["text"], yaml);
     assert_eq!(post("write-file", token, download("json", json!([a, b]))).await.json()["text"], json);
     for invalid in [json!([a, a]), json!([{ "key": base64("/other") }])] {
         assert_eq!(post("write-file", token, download("yaml", invalid)).await.status, 400);
     }
 
-    let upload =
-        async |key: &str, text: &str| post("read-file", token, json!({ "key": key, "file": base64(text) })).await;
-    let entries = json!([
-        { "key": base64("/own/a"), "value": base64("010"), "leased": false, "line": 3 },
-        { "key": base64("/own/b"), "value": base64("x"), "leased": true, "line": 5 },
-    ]);
-    let expected = json!({ "prefix": own, "covered_prefix": own, "incomplete": null, "entries": entries });
-    assert_eq!(upload(&own, &yaml).await.json(), expected);
-    assert!(upload(&own, "keys:\n  a: 1\n").await.json()["incomplete"].as_str().unwrap().contains("complete: true"));
-    assert_eq!(upload(&own, "keys:\n  a: 1\n  a: 2\n").await.json()["error"]["line"], 3);
-    assert_eq!(upload(&base64("/other"), &yaml).await.json()["message"], "etcdserver: permission denied");
+    let escapes = json!([{ "key": base64("/own/a"), "value": base64(&"\x1b".repeat(2_000_000)) }]);
+    assert_eq!(post("write-file", token, download("json", escapes)).await.status, 400);
+
+    let load =
+        async |key: &str, text: &str| post("load", token, format!("{}{text}", json!({ "key": key }))).await.json();
+    let plan = load(&own, &yaml.replace("010", "011")).await;
+    assert_eq!((&plan["prefix"], &plan["unchanged"]), (&json!(own), &json!(1)), "{plan}");
+    assert_eq!(load(&base64("/other"), &yaml).await["message"], "etcdserver: permission denied");
+    for (file, refusal) in [("keys:\n  a: 1\n  a: 2\n", "line 3"), ("keys:\n  /secret/a: 1\n", "permission denied")] {
+        let refused = load(&own, file).await;
+        assert!(refused["refusal"].as_str().unwrap().contains(refusal), "{refused}");
+    }
+
+    // The record is in the format of etcdctl.
+    let txn = &plan["txns"][0];
+    let written = post("v3/kv/txn", token, txn["request"].to_string()).await.json();
+    let lines = [&plan["record"], &txn["sent"], &written["header"]["revision"]].map(|text| text.as_str().unwrap());
+    let record = format!("{}{}applied {}\n", lines[0], lines[1], lines[2]);
+    let undo = async |record: &str| post("undo", token, format!("{}{record}", json!({ "key": own }))).await.json();
+    assert_eq!(undo(&record).await["txns"][0]["request"]["success"][0]["request_put"]["value"], base64("010"));
+    let wider = undo(&record.replace("key L293bi9h", "prefix Lw==")).await;
+    assert_eq!(wider["refusal"], "etcdserver: permission denied");
+
+    std::fs::write(store.path("record"), record).unwrap();
+    store.run("--user=friend:f revert --yes --record record").await.expect(0, &["  + 010"]);
 }
