@@ -123,7 +123,9 @@ impl Writer {
         let mut batch = Vec::new();
         let mut bytes = 0;
         while batch.len() + self.guards.len() < self.keys_max
-            && let Some(change) = changes.next_if(|next| batch.is_empty() || bytes + next.size_bytes() <= TXN_BYTES_MAX)
+            && let Some(change) = changes.next_if(|next| {
+                batch.is_empty() || (bytes + next.size_bytes() <= TXN_BYTES_MAX && !repeats_resource(&batch, next))
+            })
         {
             bytes += change.size_bytes();
             batch.push(change);
@@ -259,6 +261,15 @@ impl Writer {
         }
         Ok(())
     }
+}
+
+/// Whether a txn would have two objects of one resource of Kubernetes. The API server ends a watch that falls behind,
+/// and its client resumes after the last revision that it has seen. It would never see the second object.
+fn repeats_resource(batch: &[Change], next: &Change) -> bool {
+    fn resource(change: &Change) -> Option<&[u8]> {
+        change.key().strip_prefix(b"/registry/")?.split(|byte| *byte == b'/').next()
+    }
+    resource(next).is_some_and(|next| batch.iter().any(|change| resource(change) == Some(next)))
 }
 
 /// Whether a request exceeds a limit of the client or the cluster.

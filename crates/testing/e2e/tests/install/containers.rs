@@ -13,6 +13,7 @@ mod pod;
 mod runtime;
 
 mod archive;
+mod changes;
 mod chart;
 mod compose;
 mod decoding;

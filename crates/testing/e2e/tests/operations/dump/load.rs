@@ -123,6 +123,18 @@ async fn a_user_needs_permission_only_for_the_keys_of_the_file() {
 }
 
 #[tokio::test]
+async fn no_revision_has_two_objects_of_one_kubernetes_resource() {
+    let store = Store::start("load-resources").await;
+    let loaded =
+        store.load("--yes", "keys:\n  /registry/pods/a/1: x\n  /registry/pods/b/1: x\n  /registry/roles/a/1: x\n");
+    loaded.expect(0, &["Loaded 3 keys in 2 transactions"]);
+
+    let revision = store.revision().await;
+    store.undo(&loaded.stdout).await;
+    assert_eq!(store.revision().await, revision + 2);
+}
+
+#[tokio::test]
 async fn the_preview_masks_secrets() {
     let store = Store::start("load-secrets").await;
     store.put("/a/secret", SECRET).await;
