@@ -353,6 +353,18 @@ pub struct Observation {
     /// The absolute path of its data directory. Empty unless it waits for voters.
     #[prost(string, tag = "56")]
     pub data_dir: ::prost::alloc::string::String,
+    /// Absent unless `etcd playground` has started it.
+    #[prost(message, optional, tag = "57")]
+    pub playground: ::core::option::Option<Playground>,
+}
+/// The process that runs all members on one machine.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Playground {
+    #[prost(uint32, tag = "1")]
+    pub pid: u32,
+    /// The absolute path of the directory with the logs.
+    #[prost(string, tag = "2")]
+    pub directory: ::prost::alloc::string::String,
 }
 /// What a member remembers. Times are by its own clock.
 #[derive(Clone, PartialEq, ::prost::Message)]

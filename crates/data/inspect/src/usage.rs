@@ -168,10 +168,10 @@ fn level_end(key: &[u8], from: usize) -> Option<usize> {
     Some(from + memchr::memchr(b'/', key.get(from..)?)? + 1)
 }
 
-/// The first `depth` levels of a key, or as many as it has. A key without a level is its own prefix.
+/// The first `depth` levels of a key. Its last part is a level too, so a key that has no more is its own prefix.
 pub fn prefix_of(key: &[u8], depth: usize) -> &[u8] {
-    let ends = std::iter::successors(level_end(key, 1), |&end| level_end(key, end));
-    ends.take(depth).last().map_or(key, |end| &key[..end])
+    let mut ends = std::iter::successors(level_end(key, 1), |&end| level_end(key, end));
+    ends.nth(depth.saturating_sub(1)).map_or(key, |end| &key[..end])
 }
 
 #[cfg(test)]
@@ -238,8 +238,8 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_has_whole_levels() {
-        for (key, prefix) in [("/a/b/c/d", "/a/b/"), ("/a/b", "/a/"), ("a/b/c", "a/b/"), ("/a", "/a"), ("", "")] {
+    fn a_prefix_has_whole_levels_and_may_be_the_key() {
+        for (key, prefix) in [("/a/b/c/d", "/a/b/"), ("/a/b", "/a/b"), ("a/b/c", "a/b/"), ("/a", "/a"), ("", "")] {
             assert_eq!(prefix_of(key.as_bytes(), 2), prefix.as_bytes());
         }
     }

@@ -56,6 +56,8 @@ impl Commands {
             command.env_remove(name);
         }
         command.env(PARENT_PID_VARIABLE, std::process::id().to_string());
+        // `doctor` names the logs in it.
+        command.env("QUORATE_PLAYGROUND_DIR", std::path::absolute(&member.log).map_err(unwritable)?.with_file_name(""));
         // Ctrl-C reaches only the playground, which then shuts the members down gracefully.
         command.process_group(0).kill_on_drop(true);
         let child = command.spawn().map_err(|error| format!("cannot start {}: {error}", self.program.display()))?;

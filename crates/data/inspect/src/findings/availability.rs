@@ -177,6 +177,10 @@ fn absence(cluster: &Cluster<'_>, member: &MemberSurvey) -> String {
             "`etcdutl cluster apply` starts it, also if its data is lost. {}",
             lost_host_advice(cluster.members)
         ),
+        Kind::Playground(playground) => {
+            let restart = format!("`kill -USR1 {}` restarts it, also if its data is lost", playground.pid);
+            return format!("It has stopped or hangs. {restart}. First read its log");
+        }
         Kind::Chart(_) => {
             let advice = "It has stopped, hangs, or is cut off. Its pod returns by itself, also with an empty volume. \
             If it does not, read its log";

@@ -6,14 +6,13 @@ use syntax::shell_word;
 
 use super::cluster::{Cluster, finding, replacement};
 use super::identities::lost_host_advice;
-use super::kinds::Kind;
+use super::kinds::{Kind, START, STOP};
 use crate::histories::{is_about, is_stopped, place};
 use crate::words::list;
 
 /// The findings whose advice replaces or removes a member, or forces a new cluster.
 const DESTRUCTIVE: [&str; 6] = ["no-quorum", "unreachable", "not-started", "even-size", "lag", "diverged"];
 const DISARM: &str = "etcdctl alarm disarm";
-const STOP: &str = "systemctl disable --now etcd";
 
 /// The members of one history.
 struct Side<'a> {
@@ -233,7 +232,7 @@ pub(super) fn first_starts(cluster: &Cluster<'_>) -> Vec<Finding> {
             wait => format!("it is {wait}"),
         };
         let advice = "Start them with the data that they have: it may be the last copy. On their machines";
-        finding("first-start", Warning, summary, evidence, (advice, "systemctl start etcd"))
+        finding("first-start", Warning, summary, evidence, (advice, START))
     };
     cluster.observed().filter(|(_, it)| !it.awaited.is_empty()).map(of).collect()
 }

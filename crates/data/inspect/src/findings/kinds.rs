@@ -1,10 +1,15 @@
 //! How a cluster was set up, and the commands that follow from that.
 
-use proto::quoratepb::{Finding, MemberSurvey};
+use proto::quoratepb::{Finding, MemberSurvey, Playground};
 use syntax::{shell_operand, shell_word};
 
 /// The command that shows the log of a member.
 pub(super) const READ_LOG: &str = "journalctl -u etcd -n 50";
+
+/// The commands that start and stop the member of a machine, and that show its settings.
+pub(super) const START: &str = "systemctl start etcd";
+pub(super) const STOP: &str = "systemctl disable --now etcd";
+pub(super) const SHOW_SETTINGS: &str = "systemctl cat etcd";
 
 /// The command that adds a member.
 pub(super) const ADD_MEMBER: &str = "etcdctl member add NAME --learner --peer-urls URL";
@@ -21,12 +26,16 @@ pub(super) enum Kind<'a> {
     Generated,
     /// The Helm chart, in this namespace.
     Chart(&'a str),
+    Playground(&'a Playground),
 }
 
 impl<'a> Kind<'a> {
     pub fn of(members: &'a [MemberSurvey]) -> Kind<'a> {
         let observations = || members.iter().filter_map(|member| member.observation.as_ref());
         let mut identities = observations().filter_map(|it| it.identities.as_ref());
+        if let Some(playground) = observations().find_map(|it| it.playground.as_ref()) {
+            return Kind::Playground(playground);
+        }
 
         match observations().find(|it| !it.chart_namespace.is_empty()) {
             Some(it) => Kind::Chart(&it.chart_namespace),
@@ -38,7 +47,8 @@ impl<'a> Kind<'a> {
     /// Completes advice to start members. `place` continues it where that is done by hand.
     pub fn start(self, advice: &str, place: &str) -> (String, String) {
         match self {
-            Kind::ByHand => (format!("{advice}{place}"), "systemctl start etcd".to_owned()),
+            Kind::ByHand => (format!("{advice}{place}"), START.to_owned()),
+            Kind::Playground(_) => (advice.to_owned(), START.to_owned()),
             Kind::Generated => (advice.to_owned(), APPLY.to_owned()),
             Kind::Chart(namespace) => (
                 format!("{advice}. The state of a pod shows why it does not run"),
@@ -54,6 +64,7 @@ impl<'a> Kind<'a> {
             Kind::Generated => {
                 "run `etcdutl cluster recover --lost NAMES --output DIR`, with NAME=HOST for each replacement"
             }
+            Kind::Playground(_) => "stop the playground, and delete its directory",
             Kind::Chart(_) => "see \"Run a cluster with Helm\" in the manual",
         }
     }
@@ -62,6 +73,12 @@ impl<'a> Kind<'a> {
     pub fn adapt(self, members: &[MemberSurvey], mut finding: Finding) -> Finding {
         let upgrade =
             |namespace| format!("helm upgrade RELEASE CHART --namespace {} --reuse-values", shell_word(namespace));
+        let subject = members.iter().find(|member| finding.summary.split(' ').any(|word| word == member.name));
+        let name = subject.or(members.first()).map_or("NAME", |member| &member.name);
+        let file = |playground: &Playground, name: &str| {
+            shell_operand(std::path::Path::new(&playground.directory).join(name).to_string_lossy().as_bytes())
+        };
+
         let (more, command) = match (self, finding.command.as_str()) {
             (Kind::ByHand, CHANGE_SETTING) => {
                 (", and restart one member at a time. Then check again", "etcdctl doctor --production".to_owned())
@@ -80,18 +97,24 @@ impl<'a> Kind<'a> {
                 let voters = members.iter().filter(|member| !member.is_learner).count();
                 ("", format!("{} --set replicaCount={}", upgrade(namespace), (voters | 1).max(3)))
             }
-            (Kind::Chart(namespace), READ_LOG) => {
-                let subject = members.iter().find(|member| finding.summary.split(' ').any(|word| word == member.name));
-                let pod = subject.or(members.first()).map_or("POD", |member| &member.name);
-                (
-                    "",
-                    format!(
-                        "kubectl logs --namespace {} --tail 50 {}",
-                        shell_word(namespace),
-                        shell_operand(pod.as_bytes())
-                    ),
-                )
+            (Kind::Chart(namespace), READ_LOG) => (
+                "",
+                format!(
+                    "kubectl logs --namespace {} --tail 50 {}",
+                    shell_word(namespace),
+                    shell_operand(name.as_bytes())
+                ),
+            ),
+            (Kind::Playground(_), CHANGE_SETTING) => (
+                ". The playground's settings are fixed, so set up a real cluster",
+                "etcdutl cluster init --help".to_owned(),
+            ),
+            (Kind::Playground(playground), READ_LOG) => {
+                ("", format!("tail -n 50 {}", file(playground, &format!("{name}.log"))))
             }
+            (Kind::Playground(playground), SHOW_SETTINGS) => ("", format!("cat {}", file(playground, "commands"))),
+            (Kind::Playground(playground), START) => ("", format!("kill -USR1 {}", playground.pid)),
+            (Kind::Playground(_), STOP) => ("", "kill PID".to_owned()),
             _ => return finding,
         };
 

@@ -252,6 +252,6 @@ fn unknown(members: &[Examined<'_>]) -> Option<Finding> {
     (!names.is_empty()).then(|| {
         let summary = format!("not examined: the flags, client certificates and backups of {}", list(&names));
         let evidence = "etcd and older versions of Quorate do not tell them, and a metrics port does not".to_owned();
-        finding("not-examined", Note, summary, evidence, ("Check them on each machine", "systemctl cat etcd"))
+        finding("not-examined", Note, summary, evidence, ("Check them on each machine", kinds::SHOW_SETTINGS))
     })
 }

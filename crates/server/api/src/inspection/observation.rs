@@ -64,8 +64,14 @@ pub(super) fn read(handle: &Handle) -> Observation {
         successors,
         quota_compaction: *handle.extension::<LatestCompaction>().0.lock(),
         chart_namespace: chart_namespace().unwrap_or_default(),
+        playground: playground(),
         ..now
     }
+}
+
+fn playground() -> Option<proto::quoratepb::Playground> {
+    let pid = std::env::var("QUORATE_PLAYGROUND_PID").ok()?.parse().ok()?;
+    Some(proto::quoratepb::Playground { pid, directory: std::env::var("QUORATE_PLAYGROUND_DIR").ok()? })
 }
 
 /// Only the chart gives its members all three variables.

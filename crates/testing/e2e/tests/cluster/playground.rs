@@ -268,6 +268,12 @@ async fn sigusr1_restarts_killed_members() {
     for number in [2, 3] {
         kill(&directory, number);
         playground.wait_for("err", &format!("member m{number} exited with signal 9 (SIGKILL)")).await;
+
+        let mut doctor = testkit::command::new(testkit::ours("etcdctl"));
+        doctor.args(["doctor", "--endpoints", &format!("127.0.0.1:{}", ports.port(0))]);
+        let doctor = || String::from_utf8(testkit::command::run(&mut doctor, b"").stdout).expect("text");
+        let advice = testkit::poll(doctor, |advice| advice.contains(&format!("kill -USR1 {me}")));
+        assert!(!advice.contains("systemctl") && !advice.contains("journalctl"), "{advice}");
     }
     playground.wait_for("err", &format!("quorum lost; kill -USR1 {me} restarts the exited members")).await;
     playground.process().signal(Signal::USR1);
