@@ -6,7 +6,7 @@ type Base64 = string;
 /** A string with one character, from 0 to 255, for each byte. It sorts as keys do. */
 type Bytes = string;
 
-type Header = { member_id?: Int64; revision?: Int64 };
+type Header = { cluster_id?: Int64; member_id?: Int64; revision?: Int64 };
 type KeyValue = {
   key: Base64;
   value?: Base64;
@@ -149,15 +149,39 @@ type Decoding = {
   value: string | null;
   before: string | null;
   identity: Identity | null;
+  is_binary_object: boolean;
   has_secret: boolean;
   has_managed_fields: boolean;
 };
 
-type ParsedFile = {
-  prefix: Base64 | null;
-  covered_prefix: Base64;
-  incomplete: string | null;
-  entries: { key: Base64; value: Base64; leased: boolean }[];
+/** The answer to `load` and `undo`. With a `refusal`, it has no transactions. */
+type Plan = {
+  /** `sent` is the line of the record that precedes the request. */
+  txns: {
+    sent: string;
+    request: { compare: { key: Base64; mod_revision?: Int64 }[]; success: { request_put?: { value?: Base64 } }[] };
+  }[];
+  /** The first lines of the record. */
+  record?: string;
+  /** The number of keys that are skipped because of a lease. */
+  leased?: number;
+  refusal?: string;
+
+  /** Of a load: the prefix that the file states, and the revision that was compared. */
+  prefix?: Base64 | null;
+  revision?: Int64;
+  /** The same for a repetition. */
+  identity?: string;
+  unchanged?: number;
+  broken_json?: Base64[];
+  /** Whether `allows_partial_name` would end the refusal. */
+  is_partial_name?: boolean;
+  /** For a request with `written`: a key that differs from the file, although the plan has left it alone. */
+  missed?: Base64 | null;
+
+  /** Of an undo: the number of keys that another client has changed since. */
+  changed_since?: number;
+  is_too_large?: boolean;
 };
 
 /** The response of each call. */
@@ -168,14 +192,18 @@ type Responses = {
   "auth/status": { enabled?: boolean };
   "auth/user/get": { roles?: string[] };
   "auth/user/list": { users?: string[] };
+  check: { broken_json: string | null };
   decode: Decoding;
   "inspect/activity": Activity;
   "inspect/survey": Survey;
   "inspect/usage": Usage;
   "kv/range": RangeResponse;
-  "kv/txn": { header: Header; succeeded?: boolean; responses?: { response_range?: RangeResponse }[] };
+  "kv/txn": {
+    header: Header;
+    succeeded?: boolean;
+    responses?: { response_range?: RangeResponse; response_delete_range?: { deleted?: Int64 } }[];
+  };
   "lease/leases": { leases?: { ID: Int64 }[] };
   "lease/timetolive": Lease;
-  "read-file": ParsedFile | { error: { line: number; message: string } };
   "write-file": { text: string };
 };

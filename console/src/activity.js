@@ -24,7 +24,8 @@ import {
 /** @import { Child } from "./lib/dom.js" */
 
 const POLL_MILLISECONDS = 2000;
-const DEPTHS = ["1", "2", "3", "4", "5"];
+/** By their labels. */
+const DEPTHS = { 1: 1, 2: 2, 3: 3, 4: 4, 5: 5, Keys: 1000 };
 const MEMBER_COLUMNS = [">Reads/s", ">Writes/s", ">Events/s", ">Mean", ">p99", ">Sync p99", ">Lag", ">Watchers"];
 
 /** @param {Member} member */
@@ -71,7 +72,7 @@ function slowTable(requests) {
 
 /** @param {Activity} activity @param {string} depth */
 function sections({ prefixes, clients, slow, is_filtered, missing }, depth) {
-  const depths = Object.fromEntries(DEPTHS.map((depth) => [depth, link("activity", { depth })]));
+  const depths = Object.fromEntries(Object.keys(DEPTHS).map((depth) => [depth, link("activity", { depth })]));
   return [
     h(
       "div.problem",
@@ -86,7 +87,7 @@ function sections({ prefixes, clients, slow, is_filtered, missing }, depth) {
 
 /** @param {import("./lib/route.js").View} view */
 export async function activityPage({ root, params, signal }) {
-  const depth = DEPTHS.find((depth) => depth === params.depth) ?? "2";
+  const [label, depth] = Object.entries(DEPTHS).find(([label]) => label === params.depth) ?? ["2", 2];
   const members = h("div");
   const details = h("div.page", loading());
   show(root, heading("Activity", "The load of the last few seconds."), members, details);
@@ -94,6 +95,6 @@ export async function activityPage({ root, params, signal }) {
     patch(members, card("Members", "", table(["Name", "State", ...MEMBER_COLUMNS], survey.members.map(memberRow)))),
   );
   await keepLoading(details, POLL_MILLISECONDS, signal, async () =>
-    sections(await call("inspect/activity", { depth: Number(depth) }, signal), depth),
+    sections(await call("inspect/activity", { depth }, signal), label),
   );
 }

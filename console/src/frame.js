@@ -1,5 +1,6 @@
 // Draws what surrounds every page: the menu, the cluster's health, the user, the theme and a lost connection.
 
+import { forgetChanges } from "./changes/recent.js";
 import { health, monitor, servingMember } from "./cluster/monitor.js";
 import { visible } from "./lib/bytes.js";
 import { h, patch } from "./lib/dom.js";
@@ -14,6 +15,7 @@ import { askForLogin, pending } from "./login.js";
 const MENU = [
   ["cluster", "Cluster", "cluster"],
   ["keys", "Keys", "key"],
+  ["changes", "Recent changes", "undo"],
   ["leases", "Leases", "clock"],
   ["access", "Users and roles", "user"],
   ["activity", "Activity", "pulse"],
@@ -30,6 +32,11 @@ function toggleTheme() {
   dataset.theme = otherTheme() === systemTheme() ? "" : otherTheme();
   localStorage.setItem(THEME, dataset.theme);
   drawFrame();
+}
+
+function forgetAndLogOut() {
+  forgetChanges();
+  logOut();
 }
 
 /** Links to the same view at the other members. */
@@ -63,7 +70,7 @@ export function drawFrame() {
   const serving = servingMember();
   const account =
     currentToken() || pending
-      ? h("button", { onclick: logOut }, "Log out")
+      ? h("button", { onclick: forgetAndLogOut }, "Log out")
       : h("button", { onclick: () => askForLogin("A login overrides your certificate.", true) }, "Log in");
   draw(
     "pages",

@@ -2,6 +2,7 @@
 
 import { accessPage } from "./access.js";
 import { activityPage } from "./activity.js";
+import { changesPage } from "./changes/page.js";
 import { forgetSurveys, monitor, record, recordFailure } from "./cluster/monitor.js";
 import { clusterPage } from "./cluster/page.js";
 import { drawFrame } from "./frame.js";
@@ -26,6 +27,7 @@ const PAGES = new Map([
   ["cluster", clusterPage],
   ["keys", keysPage],
   ["key", keyPage],
+  ["changes", changesPage],
   ["leases", leasesPage],
   ["access", accessPage],
   ["activity", activityPage],

@@ -99,3 +99,10 @@ export async function logIn(page, name, password) {
   await page.getByLabel("Password").fill(password);
   await page.keyboard.press("Enter");
 }
+
+/** Undoes the latest change that the page shows. @param {Page} page @param {string} [preview] A text to wait for. */
+export async function undo(page, preview = "The undo is") {
+  await page.getByRole("button", { name: "Undo", exact: true }).first().click();
+  await sees(page.getByRole("dialog"), preview);
+  await confirm(page, "Undo");
+}

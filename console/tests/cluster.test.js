@@ -43,6 +43,8 @@ test("Activity shows the busiest prefixes at the chosen depth, and the clients",
     await sees(prefixes, "/busy/orders/");
     await sees(region(page, "Busiest clients"), "127.0.0.1");
     await sees(region(page, "Members"), "Leader");
+    await follow(prefixes, "Keys");
+    await sees(prefixes, /^\/busy\/orders\/\d$/);
     await follow(prefixes, "1");
     await follow(prefixes, "/busy/");
     await sees(page, "orders/");

@@ -162,7 +162,7 @@ test("broken JSON replaces valid JSON only after a warning about that very text"
   await press(page, "Edit");
   await editor(page).fill('{"port":81,}');
   await press(page, "Save");
-  await sees(page, /The stored value is valid JSON, and the new one is not.*position 11/);
+  await sees(page, /The stored value is valid JSON, and the new one is not.*line 1 column 12/);
   await editor(page).fill('{"port":8181,}');
   await press(page, "Save");
   await sees(page, "position 13");

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { confirm, follow, press, sees, setUp } from "./browser.js";
-import { base64 } from "./cluster.js";
+import { confirm, follow, press, sees, setUp, undo } from "./browser.js";
+import { base64, startMember } from "./cluster.js";
 
 /** @import { Page } from "playwright-core" */
 
@@ -47,12 +47,6 @@ async function below(prefix) {
   return Object.fromEntries(kvs.map(({ key, value = "" }) => [atob(key).slice(prefix.length), atob(value)]));
 }
 
-/** Runs the command that the page shows. @param {Page} page */
-async function undo(page) {
-  const command = await page.locator(".copyable code").innerText();
-  await cluster.etcdctl(command.replace("etcdctl revert", "revert --yes"));
-}
-
 test("a download equals a dump, and any bytes survive its upload to another prefix, as YAML and as JSON", async (t) => {
   const everyByte = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
   await cluster.put(Buffer.concat([Buffer.from("/source/"), everyByte]), everyByte);
@@ -67,7 +61,7 @@ test("a download equals a dump, and any bytes survive its upload to another pref
     await sees(page, "There is nothing to write. Unchanged: 6 keys.");
 
     await page.getByLabel("Prefix, in place").fill(`/${format}`);
-    await sees(page, "Only one of the two prefixes ends with a slash.");
+    await sees(page, "only one of the two prefixes ends with a slash");
     await page.getByLabel("Prefix, in place").fill(`/${format}/`);
     await sees(page, `/${format}/0`);
     await sees(page, "This creates 6 keys. The upload is atomic.");
@@ -92,7 +86,7 @@ test("a download has one revision, although keys change between its pages", asyn
   assert.deepEqual(Object.values(keys), Array(30).fill("old"));
 });
 
-test("an upload shows and writes only what differs, and its revert undoes it", async (t) => {
+test("an upload shows and writes only what differs, and can be undone", async (t) => {
   const before = { changed: '{"port":80}', extra: "1", same: "1" };
   for (const [name, value] of Object.entries(before)) await cluster.put(`/diff/${name}`, value);
   const page = await open(t, "keys?prefix=/diff/");
@@ -126,7 +120,7 @@ test("a change after the preview is not overwritten", async (t) => {
   assert.deepEqual(await below("/race/"), { a: "mine", b: "mine" });
 });
 
-test("a large upload says that it is not atomic, stops at a conflict, and can be repeated", async (t) => {
+test("a large upload says that it is not atomic, stops at a conflict, and can be repeated and undone as a whole", async (t) => {
   const page = await open(t, "keys?prefix=/large/");
   await choose(page, fileOf("/large/", many(300)));
   await sees(page, "The upload is not atomic: it needs 3 transactions.");
@@ -141,6 +135,9 @@ test("a large upload says that it is not atomic, stops at a conflict, and can be
   await sees(page, "This creates 171 keys and updates 1 key.");
   await confirm(page, "Upload");
   assert.deepEqual(await below("/large/"), many(300));
+
+  await undo(page);
+  assert.deepEqual(await below("/large/"), { 1200: "theirs" });
 });
 
 test("a cancelled upload stops after its current transaction, and says what it has written", async (t) => {
@@ -155,6 +152,7 @@ test("a cancelled upload stops after its current transaction, and says what it h
   await submit(page);
   await sees(page, "It was cancelled. 128 of 300 changes were written.");
   assert.deepEqual(await below("/cancel/"), many(128));
+  await page.unrouteAll();
   await undo(page);
   assert.deepEqual(await below("/cancel/"), {});
 });
@@ -189,15 +187,15 @@ test("a wrong, empty, partial or foreign file writes and deletes nothing", async
   await cluster.put("/safe/key", "1");
   const page = await open(t, "keys?prefix=/safe/");
   await choose(page, "keys:\n  /safe/a: 1\n  /safe/a: 2\n");
-  await sees(page, /keys\.yaml, line 3: .* is also in line 2/);
+  await sees(page, /keys\.yaml cannot be uploaded: line 3: .* is also in line 2/);
   await page.getByLabel("Delete the keys below").check();
   for (const [text, refusal] of [
     [fileOf("/safe/", {}), "the file has no keys"],
     ["keys:\n  /safe/a: 1\n  /safe/b: 1\n", "the file may be cut off"],
-    [fileOf("/safe/part/", { a: "1" }), "The file has only the keys below /safe/part/"],
-    [fileOf("/other/", { a: "1" }), "The file has only the keys below /other/"],
-    [fileOf("/", { "quorate/v2/keys/a": "1" }), "This changes nodes of API version 2"],
-    [fileOf("/safe/", { a: "x".repeat(5_000_000) }), "The file is too large for the console"],
+    [fileOf("/safe/part/", { a: "1" }), 'covers only the prefix "/safe/part/"'],
+    [fileOf("/other/", { a: "1" }), 'covers only the prefix "/other/"'],
+    [fileOf("/", { "quorate/v2/keys/a": "1" }), "this changes nodes of API version 2"],
+    [fileOf("/safe/", { a: "x".repeat(6_000_000) }), "The file is too large for the console"],
   ]) {
     await choose(page, text);
     await sees(page, refusal);
@@ -209,30 +207,73 @@ test("a wrong, empty, partial or foreign file writes and deletes nothing", async
 test("a value that the cluster refuses is found before the first write", async (t) => {
   const page = await open(t, "keys?prefix=/refused/");
   await choose(page, fileOf("/refused/", { a: "1", z: "x".repeat(1_700_000) }));
-  await sees(page, "This creates 2 keys.");
+  await sees(page, "the key /refused/z with its value of 1,700,000 bytes is too large");
   await submit(page);
-  await sees(page, "The value of /refused/z has 1.7 MB, which exceeds --max-request-bytes.");
+  await sees(page, "There is no preview.");
   assert.deepEqual(await below("/refused/"), {});
 });
 
-test("an upload that was shown as atomic asks again if the cluster has lower limits", async (t) => {
-  const page = await open(t, "keys?prefix=/limits/");
-  await page.route("**/kv/txn", (route) =>
-    route.request().postDataJSON().success.length > 10
-      ? route.fulfill({ status: 400, json: { code: 3, message: "etcdserver: too many operations in txn request" } })
-      : route.continue(),
-  );
+test("the preview knows the limits of the cluster", async (t) => {
+  const member = await startMember(t, async () => ["--max-txn-ops=10"]);
+  await member.etcdctl("put /limits/ready 1");
+  const page = await open(t, "cluster");
+  await page.goto(`${member.origin}/console/#/keys?prefix=/limits/`);
   await choose(page, fileOf("/limits/", many(20)));
-  await sees(page, "The upload is atomic.");
-  await submit(page);
-  await sees(page, "it needs 3 transactions");
-  assert.deepEqual(await below("/limits/"), {});
-
+  await sees(page, "it needs 2 transactions");
   await confirm(page, "Upload");
-  assert.deepEqual(await below("/limits/"), many(20));
+  await sees(page, "The upload has changed 20 keys.");
 });
 
-test("a write whose answer is lost is reported as uncertain, with its revert", async (t) => {
+test("an upload says so if another client has made the keys differ from the file", async (t) => {
+  await cluster.put("/missed/same", "1");
+  const page = await open(t, "keys?prefix=/missed/");
+  for (const [round, key] of ["/missed/same", "/missed/added"].entries()) {
+    await choose(page, fileOf("/missed/", { same: "1", round: `${round}` }));
+    await page.getByLabel("Delete the keys below").check();
+    await sees(page, "The upload is atomic.");
+    await cluster.put(key, "theirs");
+    await confirm(page, "Upload");
+    await sees(page, `${key} was changed by another client since the preview.`);
+  }
+});
+
+test("the undo of an upload leaves what others have written before, between and after its transactions", async (t) => {
+  await cluster.put("/busy/1000", "old");
+  const page = await open(t, "keys?prefix=/busy/");
+  await choose(page, fileOf("/busy/", many(300)));
+  await sees(page, "it needs 3 transactions");
+  let orders = 0;
+  await page.route("**/kv/txn", async (route) => {
+    await cluster.put(`/busy/1100-order-${orders++}`, "paid");
+    await route.continue();
+  });
+  await confirm(page, "Upload");
+  await page.unrouteAll();
+  await cluster.put("/busy/1001", "later");
+
+  await undo(page, "Skipped: 1 key that changed again afterwards.");
+  const paid = { "1100-order-0": "paid", "1100-order-1": "paid", "1100-order-2": "paid" };
+  assert.deepEqual(await below("/busy/"), { 1000: "old", 1001: "later", ...paid });
+});
+
+test("a prefix that ends inside a name prunes its neighbours only on request", async (t) => {
+  await cluster.put("/near-dev/x", "1");
+  const page = await open(t, "keys?prefix=/near");
+  await choose(page, fileOf("/near", { "/a": "1" }));
+  await page.getByLabel("Delete the keys below").check();
+  await sees(page, "so it also reaches /near-dev/x");
+  await page.getByLabel("Use the prefix exactly as it is").check();
+  await sees(page, "and deletes 1 key.");
+});
+
+test("the largest download can be uploaded", async (t) => {
+  for (const name of "abcd") await cluster.put(`/big/${name}`, Buffer.alloc(1_100_000, 0xff));
+  const page = await open(t, "keys?prefix=/big/");
+  await choose(page, await download(page));
+  await sees(page, "There is nothing to write. Unchanged: 4 keys.");
+});
+
+test("a write whose answer is lost is reported as uncertain, and can be undone", async (t) => {
   await cluster.put("/lost/key", "old");
   const page = await open(t, "keys?prefix=/lost/");
   await choose(page, fileOf("/lost/", { key: "new" }));
@@ -245,8 +286,10 @@ test("a write whose answer is lost is reported as uncertain, with its revert", a
   await sees(page, "and the next transaction may have been");
   assert.deepEqual(await below("/lost/"), { key: "new" });
 
-  await follow(page, "Live changes");
-  await sees(page, "Watching");
+  await page.unrouteAll();
+  await page.reload();
+  await follow(page, "Recent changes");
+  await sees(page, "interrupted");
   await undo(page);
   assert.deepEqual(await below("/lost/"), { key: "old" });
 });

@@ -4,21 +4,14 @@ import { bytesOf } from "../keys/scan.js";
 import { openDialog, option } from "../lib/dialog.js";
 import { h, show } from "../lib/dom.js";
 import { count, plural, size } from "../lib/format.js";
-import { explain, keyName, notice } from "../lib/widgets.js";
+import { explain, keyName, notice, saveFile } from "../lib/widgets.js";
 import { readPrefix } from "./current.js";
 import { writeFile } from "./format.js";
 
 const FILE_NAME_LENGTH_MAX = 60;
-/** The browser reads a file's URL only after the click has returned. */
-const URL_MILLISECONDS = 60_000;
 
-/** @param {Bytes} prefix @param {string} format @param {string} text */
-function save(prefix, format, text) {
-  const name = prefix.match(/\w+/g)?.join("-").slice(0, FILE_NAME_LENGTH_MAX) ?? "keys";
-  const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
-  h("a", { href, download: `${name}.${format}` }).click();
-  setTimeout(() => URL.revokeObjectURL(href), URL_MILLISECONDS);
-}
+/** @param {Bytes} prefix */
+const fileName = (prefix) => prefix.match(/\w+/g)?.join("-").slice(0, FILE_NAME_LENGTH_MAX) ?? "keys";
 
 /** @param {Bytes} prefix @param {AbortSignal} signal */
 export function downloadPrefix(prefix, signal) {
@@ -52,7 +45,7 @@ export function downloadPrefix(prefix, signal) {
   /** @param {AbortSignal} closed */
   async function submit(closed) {
     const format = json.checked ? "json" : "yaml";
-    save(prefix, format, await writeFile(prefix, (await chosen()).entries, format, closed));
+    saveFile(`${fileName(prefix)}.${format}`, await writeFile(prefix, (await chosen()).entries, format, closed));
   }
   const content = [
     preview,

@@ -1,48 +1,51 @@
 // The dialogs that change keys. Each change is one transaction, which fails if its keys are not as the user saw them.
 
+import { recordWrite } from "../changes/recent.js";
+import { announce } from "../changes/undo.js";
 import { hasEnded } from "../leases/lease.js";
 import { call } from "../lib/api.js";
-import { decode, escapeKey, parseEscaped, prefixRange, shellWord } from "../lib/bytes.js";
-import { field, openDialog } from "../lib/dialog.js";
+import { decode, escapeKey, parseEscaped, prefixRange } from "../lib/bytes.js";
+import { field, openDialog, option } from "../lib/dialog.js";
 import { h, show } from "../lib/dom.js";
 import { count, number, plural } from "../lib/format.js";
 import { go, keyLink, prefixLink } from "../lib/route.js";
 import { copyable, explain, keyName, notice } from "../lib/widgets.js";
 import { diffView } from "./diff.js";
 import { valueEditor } from "./editor.js";
-import { editCommand, isBinaryObject, mayBeObject } from "./kubernetes.js";
+import { editCommand, mayBeObject } from "./kubernetes.js";
 import { parentOf } from "./path.js";
 import { guardOf, operationOf } from "./txn.js";
-import { brokenJson } from "./value.js";
+import { isJson } from "./value.js";
 
 const PREVIEW_KEYS_MAX = 10;
 
 /**
- * Puts a value, or deletes the key if there is none.
+ * Puts a value, or deletes the key if there is none. If that succeeds, it opens the destination with the way back.
  *
  * @param {Bytes} key
  * @param {KeyValue | undefined} expected The key as the user saw it. Absent if it did not exist.
- * @param {Bytes} [value]
+ * @param {Bytes | undefined} value
+ * @param {string} destination
  */
-async function change(key, expected, value) {
-  const { succeeded, responses } = await call("kv/txn", {
+async function change(key, expected, value, destination) {
+  const response = await call("kv/txn", {
     compare: [guardOf(key, expected?.mod_revision)],
     success: [operationOf(key, value, Boolean(expected))],
     failure: [{ request_range: { key: btoa(key) } }],
   });
-  return { succeeded, current: responses?.[0].response_range?.kvs?.[0] };
+  const [action, done] = value === undefined ? ["Delete", "Deleted "] : [expected ? "Edit" : "Create", "Saved "];
+  if (response.succeeded) announce(destination, recordWrite(action, "key", key, response), [done, keyName(key), "."]);
+  return { succeeded: response.succeeded, current: response.responses?.[0].response_range?.kvs?.[0] };
 }
 
-/** @param {Bytes} before @param {Bytes} after */
-function jsonWarning(before, after) {
-  const reason = brokenJson(before, after);
-  if (!reason) return undefined;
+/** @param {KeyValue} kv @param {Bytes} value */
+async function jsonWarning({ key, value: before }, value) {
+  const { broken_json } = await call("check", { key, before, value: btoa(value) });
+  if (!broken_json) return undefined;
   return notice(
     "warn",
-    h("strong", "The stored value is valid JSON, and the new one is not. "),
-    // The parser quotes the value, which may be a Secret.
-    ![before, after].some(mayBeObject) && `${reason}. `,
-    "Nothing was written. Correct it, or confirm again to write it as it is.",
+    h("strong", "The stored value is valid JSON, and the new one is not: "),
+    `${broken_json}. Nothing was written. Correct it, or confirm again to write it as it is.`,
   );
 }
 
@@ -75,14 +78,14 @@ function guarded(key, seen, value, destination) {
 
   async function submit() {
     const wanted = value();
-    const warning = wanted !== undefined && wanted !== warned && jsonWarning(decode(expected?.value), wanted);
+    const warning = expected && wanted !== undefined && wanted !== warned && (await jsonWarning(expected, wanted));
     if (warning) {
       warned = wanted;
       return warning;
     }
 
-    const { succeeded, current } = await change(key, expected, wanted);
-    if (succeeded) return go(destination);
+    const { succeeded, current } = await change(key, expected, wanted, destination);
+    if (succeeded) return undefined;
     const difference = current && diffView(key, decode(expected?.value), decode(current.value));
     const event = current ? `changed at revision ${count(current.mod_revision)}` : "deleted";
     expected = current;
@@ -107,8 +110,8 @@ export function createKey(prefix, signal) {
   const editor = valueEditor("", false);
   async function submit() {
     const key = parseEscaped(name.value);
-    const { succeeded } = await change(key, undefined, editor.read());
-    return succeeded ? go(keyLink(key)) : notice("bad", "This key already exists. Nothing was written.");
+    const { succeeded } = await change(key, undefined, editor.read(), keyLink(key));
+    return succeeded ? undefined : notice("bad", "This key already exists. Nothing was written.");
   }
   openDialog({
     title: "Create key",
@@ -144,7 +147,7 @@ function openEditor(kv, signal) {
  */
 export function editKey(kv, decoding, signal) {
   const [key, value] = [decode(kv.key), decode(kv.value)];
-  if (isBinaryObject(value)) {
+  if (decoding ? decoding.is_binary_object : mayBeObject(value) && !isJson(value)) {
     const reason = "Kubernetes stores this object in a binary format, and could not read it after an edit here. Use:";
     const content = [subject(key), h("p", reason), copyable(editCommand(decoding?.identity))];
     return openDialog({ title: "This key cannot be edited", content, signal });
@@ -200,23 +203,30 @@ export function deletePrefix(prefix, signal) {
       preview,
       h("p", "This deletes ", h("strong", plural(response.count, "key")), " with the prefix ", keyName(prefix), "."),
       h("ul.preview", items, rest > 0 && h("li.muted", `and ${count(rest)} more`)),
-      h("p.muted", "Until the next compaction, this command puts them back:"),
-      h("p.name", `etcdctl revert --prefix --rev ${response.header.revision} -- ${shellWord(prefix)}`),
+      h("p.muted", "You can undo this until the next compaction."),
     );
     revision = response.header.revision;
   }
   async function submit() {
     if (!revision) return notice("bad", "There is no preview yet. Nothing was deleted.");
-    const { succeeded } = await call("kv/txn", {
+    const response = await call("kv/txn", {
       compare: [{ ...range, target: "MOD", result: "LESS", mod_revision: `${BigInt(revision) + 1n}` }],
       success: [{ request_delete_range: range }],
     });
-    if (succeeded) return go(prefixLink(parentOf(prefix)));
+    if (response.succeeded) {
+      const deletion = recordWrite("Delete prefix", "prefix", prefix, response);
+      const text = [`Deleted ${plural(deletion?.keys, "key")} with the prefix `, keyName(prefix), "."];
+      return announce(prefixLink(parentOf(prefix)), deletion, text);
+    }
+
     isPageStale = true;
     await loadPreview();
     return notice("bad", h("strong", "Conflict: a key was changed. "), "Nothing was deleted. Check the new preview.");
   }
   const handlers = { submit, onCancel: () => isPageStale && go() };
-  openDialog({ title: "Delete prefix", content: preview, action: "Delete", isDestructive: true, signal, ...handlers });
+  const consent = h("input", { type: "checkbox", required: true });
+  const partial = "This prefix does not end with a slash. Also delete the keys whose names only begin like it.";
+  const content = [preview, !prefix.endsWith("/") && option(consent, partial)];
+  openDialog({ title: "Delete prefix", content, action: "Delete", isDestructive: true, signal, ...handlers });
   loadPreview().catch((error) => show(preview, notice("bad", explain(error))));
 }

@@ -1,5 +1,6 @@
 // The page of one key: its metadata, and its value or its history.
 
+import { announcement } from "../changes/undo.js";
 import { leaseAnchor } from "../leases/lease.js";
 import { call } from "../lib/api.js";
 import { decode, escapeKey, parseEscaped } from "../lib/bytes.js";
@@ -71,6 +72,7 @@ export async function keyPage({ root, params, signal }) {
   show(
     root,
     heading(keyName(key), breadcrumbs(key), actions),
+    announcement(signal),
     isCut && copyable(escapeKey(key)),
     kv && metadata(kv, value, decoding?.identity),
     choices("tabs", isHistory ? "History" : "Value", tabs),

@@ -15,11 +15,6 @@ export const mayBeObject = (value) =>
   ["k8s\0", "k8s:enc:", "\xd9\xd9\xf7"].some((start) => value.startsWith(start)) ||
   (value.startsWith("{") && value.includes('"apiVersion"'));
 
-/** Whether this is an object in protobuf or CBOR, which have lengths, or an encrypted one. @param {Bytes} value */
-export const isBinaryObject = (value) =>
-  ["k8s\0", "k8s:enc:"].some((start) => value.startsWith(start)) ||
-  (value.startsWith("\xd9\xd9\xf7") && value.includes("apiVersion"));
-
 /** The command that edits an object. Any client may have written its names. @param {Identity | null} [identity] */
 export function editCommand(identity) {
   const { kind = "", name, namespace, api_version = "" } = identity ?? {};

@@ -1,7 +1,7 @@
 // The Keys page: one level below a prefix, or the results of a search. Only a search of values reads any.
 
 import { ownReadPermissions, scope } from "../access.js";
-import { monitor } from "../cluster/monitor.js";
+import { announcement } from "../changes/undo.js";
 import { downloadPrefix } from "../files/download.js";
 import { uploadFile } from "../files/upload.js";
 import { call, isDenied } from "../lib/api.js";
@@ -27,12 +27,6 @@ const PAGES_REMEMBERED_MAX = 1000;
 const previousPages = new Map();
 // The links contain keys.
 onSessionEnd(() => previousPages.clear());
-/**
- * It stays until another prefix or user has the page, because a reconnection or a login draws the page again.
- *
- * @type {{ prefix: Bytes, user?: string, report: Node } | undefined}
- */
-let lastUpload;
 
 /** @param {import("../lib/dom.js").Child} summary @param {View["params"]} params @param {Base64 | undefined} next */
 function keyPager(summary, params, next) {
@@ -158,25 +152,17 @@ export async function keysPage(view) {
   const tabs = { Browse: prefixLink(prefix), "Live changes": link("keys", { prefix: params.prefix, tab: "live" }) };
   const content = h("div.listing", ui.loading());
 
-  const user = monitor.survey?.user;
-  if (lastUpload?.prefix !== prefix || lastUpload.user !== user) lastUpload = undefined;
-  /** @param {Node} report */
-  function onUpload(report) {
-    lastUpload = { prefix, user, report };
-    go(prefixLink(prefix));
-  }
-
   show(
     root,
     ui.heading(
       prefix ? ui.keyName(prefix) : "Keys",
       prefix ? breadcrumbs(prefix) : "Each / in a key ends a level.",
       ui.button("Download", () => downloadPrefix(prefix, signal)),
-      ui.button("Upload", () => uploadFile(prefix, signal, onUpload)),
+      ui.button("Upload", () => uploadFile(prefix, signal)),
       prefix && ui.button("Delete prefix", () => deletePrefix(prefix, signal), "caution"),
       ui.button("Create key", () => createKey(prefix, signal), "primary"),
     ),
-    lastUpload?.report,
+    announcement(signal),
     ui.choices("tabs", isLive ? "Live changes" : "Browse", tabs),
     isLive ? liveChanges(prefix, signal) : h("div.card", toolbar(params), content),
   );

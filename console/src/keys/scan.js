@@ -8,13 +8,12 @@ const PAGE_KEYS_MAX = 512;
 /** A range is limited only by its number of keys. That number follows the sizes of the page before. */
 const PAGE_BYTES = 1_000_000;
 
-/** @typedef {{ key: Bytes, value: Bytes, modified: Int64, isLeased: boolean }} Stored */
+/** @typedef {{ key: Bytes, value: Bytes, isLeased: boolean }} Stored */
 
 /** @param {KeyValue} kv @returns {Stored} */
-export const toStored = ({ key, value, mod_revision, lease }) => ({
+const toStored = ({ key, value, lease }) => ({
   key: decode(key),
   value: decode(value),
-  modified: mod_revision,
   isLeased: Boolean(lease),
 });
 

@@ -1,6 +1,6 @@
 // Shows a value as text, JSON or hex. A large one is shown in parts, so the page stays responsive.
 
-import { escapeValue, hex, isPlain, readable, toArray, toText, visible } from "../lib/bytes.js";
+import { escapeValue, hex, isPlain, readable, toText } from "../lib/bytes.js";
 import { h } from "../lib/dom.js";
 import { button, empty } from "../lib/widgets.js";
 
@@ -19,21 +19,6 @@ export function isJson(value) {
 
 /** Whether it also has no white space between its tokens. @param {Bytes} value */
 export const isCompactJson = (value) => isJson(value) && value.match(JSON_TOKEN)?.join("") === value.trimEnd();
-
-/**
- * Why `after` is not JSON, although `before` is. The reason can quote the value.
- *
- * @param {Bytes} before @param {Bytes} after
- */
-export function brokenJson(before, after) {
-  if (!isJson(before)) return undefined;
-  try {
-    JSON.parse(new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toArray(after)));
-    return undefined;
-  } catch (error) {
-    return error instanceof SyntaxError ? visible(error.message) : "It has bytes that are not UTF-8";
-  }
-}
 
 /** Changes only white space. JSON.stringify would round large numbers and reorder fields. @param {Bytes} json */
 export function indent(json) {

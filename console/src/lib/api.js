@@ -3,10 +3,12 @@
 import { currentToken, endSession } from "./session.js";
 
 const TIMEOUT_SECONDS = 10;
+/** A plan takes many requests, and may wait for that of another user. */
+const PLAN_TIMEOUT_SECONDS = 300;
 /** A browser opens six connections to a member. The survey needs one. */
 const PARALLEL_CALLS_MAX = 4;
 /** The calls that are not part of the gateway. */
-const CONVERSIONS = ["decode", "read-file", "write-file"];
+const CONVERSIONS = ["check", "decode", "load", "undo", "write-file"];
 
 /** A failed call. */
 export class ApiError extends Error {
@@ -30,7 +32,7 @@ export const needsLogin = (error) =>
 /** Whether the call failed as calls do without a quorum. @param {unknown} error */
 export const isUnavailable = (error) => error instanceof ApiError && (error.code === 4 || error.code === 14);
 
-/** @param {string} path @param {string} body @param {AbortSignal} signal @param {Record<string, string>} headers */
+/** @param {string} path @param {BodyInit} body @param {AbortSignal} signal @param {Record<string, string>} headers */
 async function post(path, body, signal, headers) {
   const sent = path === "auth/authenticate" ? null : currentToken();
   const response = await fetch(CONVERSIONS.includes(path) ? `api/${path}` : `api/v3/${path}`, {
@@ -62,6 +64,17 @@ export async function call(path, request, signal, seconds = TIMEOUT_SECONDS) {
   const either = signal ? AbortSignal.any([signal, timeout]) : timeout;
   const response = await post(path, JSON.stringify(request), either, { "Grpc-Timeout": `${seconds}S` });
   return response.json();
+}
+
+/**
+ * Has the member plan the load of a file, or the undo of a record.
+ *
+ * @param {"load" | "undo"} path @param {object} options @param {BlobPart} content @param {AbortSignal} signal
+ * @returns {Promise<Plan>}
+ */
+export async function plan(path, options, content, signal) {
+  const either = AbortSignal.any([signal, AbortSignal.timeout(PLAN_TIMEOUT_SECONDS * 1000)]);
+  return (await post(path, new Blob([JSON.stringify(options), content]), either, {})).json();
 }
 
 /**

@@ -88,18 +88,3 @@ export function prefixEnd(prefix) {
 
 /** The fields of a request for all keys with this prefix. @param {Bytes} prefix */
 export const prefixRange = (prefix) => ({ key: btoa(prefix || "\0"), range_end: btoa(prefixEnd(prefix)) });
-
-/** Any bytes but 0 as one word for a POSIX shell. @param {Bytes} bytes */
-export function shellWord(bytes) {
-  // A command substitution would drop the line breaks at its end.
-  let length = bytes.length;
-  while (bytes[length - 1] === "\n") length--;
-  const body = bytes.slice(0, length);
-  const breaks = length < bytes.length ? `'${bytes.slice(length)}'` : "";
-
-  if (/^[\w/.-]+$/.test(body)) return body + breaks;
-  if (/^[ -~]*$/.test(body)) return `'${body.replaceAll("'", "'\\''")}'${breaks}`;
-
-  const escaped = body.replace(/^-|[^\w/.-]/g, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`);
-  return `"$(printf '${escaped}')"${breaks}`;
-}

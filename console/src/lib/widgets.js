@@ -11,6 +11,8 @@ import { currentRoute, go, link } from "./route.js";
 /** @typedef {"good" | "warn" | "bad" | "info"} Tone */
 
 const NAME_LENGTH_MAX = 160;
+/** The browser reads a file's URL only after the click has returned. */
+const URL_MILLISECONDS = 60_000;
 
 /** @param {Child} title @param {Child} subtitle @param {...Child} actions */
 export const heading = (title, subtitle, ...actions) =>
@@ -107,6 +109,13 @@ export const failure = (error) =>
     h("p", explain(error)),
     button("Try again", () => go()),
   );
+
+/** Makes the browser download a text. @param {string} name @param {string} text */
+export function saveFile(name, text) {
+  const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), URL_MILLISECONDS);
+}
 
 /** Text with a button that copies it. @param {string} text */
 export function copyable(text) {

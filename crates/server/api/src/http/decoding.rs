@@ -1,4 +1,4 @@
-//! `/console/api/decode`: shows the Kubernetes objects of a key as YAML. `/check` applies the guards of an edit.
+//! `/console/api/decode`: shows the Kubernetes objects of a key as YAML. `/check` finds broken JSON.
 //!
 //! The page sends values that it has read, because old ones may be compacted by now. The caller must still be allowed
 //! to read the key.
@@ -35,6 +35,7 @@ pub(super) fn decode(body: &[u8]) -> Result<String> {
         "before": before.text(view, None),
         "value": value.text(view, Some(&before)),
         "identity": identity(&value),
+        "is_binary_object": is_binary_object(&arguments.value.0),
         "has_secret": before.is_secret() || value.is_secret(),
         "has_managed_fields": has_managed_fields(&before) || has_managed_fields(&value),
     });
@@ -43,7 +44,7 @@ pub(super) fn decode(body: &[u8]) -> Result<String> {
 
 pub(super) fn check(body: &[u8]) -> Result<String> {
     let Arguments { before: Base64(before), value: Base64(value), .. } = serde_json::from_slice(body)?;
-    Ok(json!({ "is_binary_object": is_binary_object(&before), "broken_json": broken_json(&before, &value) })
+    Ok(json!({ "broken_json": broken_json(&before, &value) })
         .to_string())
 }
 
