@@ -280,14 +280,15 @@ test("live changes show nothing of a Secret", async (t) => {
   assert.deepEqual(values, ["ordinary", "(a Kubernetes object)", "(a Kubernetes object)"]);
 });
 
-test("a search of values ignores case, and a backslash needs no escape", async (t) => {
+test("a search ignores case, and a backslash needs no escape", async (t) => {
   await cluster.put("/case/Zebra", "stripes");
   await cluster.put("/case/city", "ZÜRICH");
   await cluster.put("/case/json", '{"home":"C:\\\\Users"}');
   await cluster.put("/case/C:\\Users\\new", "C:\\temp\\new");
   const page = await open(t, "keys?prefix=/case/&search=zebra");
-  await follow(page, "search of keys and values");
   await sees(page.locator("td"), /^Zebra$/);
+  await page.getByLabel("Search values too").check();
+  await sees(page.locator("td"), "stripes");
   /** @param {string} query */
   async function search(query) {
     await page.getByRole("searchbox").fill(query);

@@ -58,6 +58,7 @@ async function usageTable({ params, signal }, prefix) {
   const request = {
     prefix: btoa(prefix),
     contains: btoa(contains),
+    ignore_case: Boolean(contains),
     start: btoa(parseEscaped(params.start ?? "")),
     depth: contains ? 0 : 1,
     limit: ROWS_PER_PAGE,
@@ -69,9 +70,7 @@ async function usageTable({ params, signal }, prefix) {
   if (!rows && isHistory) return ui.empty("clock", "No old versions", "A compaction would free no space here.");
   const whole = contains.startsWith(prefix) ? contains : prefix + contains;
   const history = h("a", { href: keyLink(whole, "history") }, "history of ", ui.keyName(whole));
-  const anyCase = h("a", { href: link("keys", { ...params, start: "", values: "1" }) }, "search of keys and values");
-  const hints = ["This search is case-sensitive, unlike the ", anyCase, ". For a deleted key, see the ", history, "."];
-  if (!rows && contains) return ui.empty("search", "No key matches", hints);
+  if (!rows && contains) return ui.empty("search", "No key matches", "If the key was deleted, see the ", history, ".");
   if (!rows) return ui.empty("key", "No keys", prefix ? "No key has this prefix." : "Create the first one.");
   const cells = rows.map((row) => [
     entry(decode(row.name), prefix, row.is_prefix, isHistory ? historyLink(row) : undefined),

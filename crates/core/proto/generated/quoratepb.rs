@@ -27,6 +27,9 @@ pub struct UsageRequest {
     /// their size, their number, and the number of their keys.
     #[prost(bool, tag = "8")]
     pub history: bool,
+    /// Makes `contains` match letters in any case.
+    #[prost(bool, tag = "9")]
+    pub ignore_case: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageResponse {

@@ -170,9 +170,12 @@ fn summary(
         Some(_) => format!("member {} cannot join because of a TLS error", member.name),
         None => format!("member {} has not started", member.name),
     }));
+    // A voter that hangs stays connected for a while, and counts as available.
+    let may_hang = members.iter().any(|it| !it.is_learner && it.state() != State::Unreachable && !it.error.is_empty());
     match diagnosis.spare {
         _ if !has_leader || !has_list => {}
         0 => parts.push("the next failure stops the cluster".to_owned()),
+        _ if may_hang => {}
         spare => parts.push(format!("the cluster survives {}", count(spare.into(), "more failure"))),
     }
     parts.join("; ")
@@ -252,7 +255,7 @@ mod tests {
     #[test]
     fn a_member_that_only_its_peers_reach_counts_for_the_quorum() {
         let (summary, codes) = judged([None, Some((1, 2, &[1, 3])), Some((1, 2, &[1, 2]))]);
-        assert_eq!(summary, "m1 is the leader; m1 is unreachable; the cluster survives 1 more failure");
+        assert_eq!(summary, "m1 is the leader; m1 is unreachable");
         assert_eq!(codes, ["no-answer"]);
     }
 }

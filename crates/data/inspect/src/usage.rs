@@ -1,5 +1,6 @@
 //! Adds up keys by prefix. Memory is bounded by the rows that are returned, however many keys there are.
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 
 use memchr::memmem::Finder;
@@ -60,7 +61,7 @@ impl Usage {
     /// No keys yet.
     pub fn new(request: UsageRequest) -> Usage {
         Usage {
-            filter: Finder::new(&request.contains).into_owned(),
+            filter: Finder::new(&folded(&request.contains, request.ignore_case)).into_owned(),
             limit: if request.limit == 0 { ROWS_MAX } else { ROWS_MAX.min(request.limit as usize) },
             request,
             total: Sums::default(),
@@ -75,7 +76,8 @@ impl Usage {
 
     /// Adds a key with the size of its record and its version. Keys must ascend. Those without the prefix are ignored.
     pub fn add(&mut self, key: &[u8], bytes: u64, version: i64) {
-        if !key.starts_with(&self.request.prefix) || self.filter.find(key).is_none() {
+        if !key.starts_with(&self.request.prefix) || self.filter.find(&folded(key, self.request.ignore_case)).is_none()
+        {
             return;
         }
         while self.open.last().is_some_and(|(length, _)| !key.starts_with(&self.path[..*length])) {
@@ -158,6 +160,19 @@ impl Usage {
     }
 }
 
+/// The bytes in lower case, if that is asked for. Those that are not UTF-8 stay.
+fn folded(bytes: &[u8], ignores_case: bool) -> Cow<'_, [u8]> {
+    if !ignores_case {
+        return bytes.into();
+    }
+    let mut lower = Vec::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        lower.extend_from_slice(chunk.valid().to_lowercase().as_bytes());
+        lower.extend_from_slice(chunk.invalid());
+    }
+    lower.into()
+}
+
 /// Rows with a lower rank come first.
 fn rank(by_size: bool, bytes: u64, name: &[u8]) -> (Reverse<u64>, &[u8]) {
     (Reverse(if by_size { bytes } else { 0 }), name)
@@ -200,6 +215,8 @@ mod tests {
         assert_eq!(rows(largest), "c=64 /b/=32 /b/y=32 /a/=28 /a/x/=24 /a/=4 /a.b=2 /a=1");
         assert_eq!(rows(UsageRequest { prefix: "/a".into(), ..at(1) }), "/a=1 /a.b=2 /a/=4 /a/x/=24");
         assert_eq!(rows(UsageRequest { contains: "x/".into(), ..at(0) }), "/a/x/1=8 /a/x/2=16");
+        let upper = |ignore_case| rows(UsageRequest { contains: "X/".into(), ignore_case, ..at(0) });
+        assert_eq!([upper(false), upper(true)], ["", "/a/x/1=8 /a/x/2=16"]);
         let total = usage(at(3)).total.unwrap();
         assert_eq!((total.keys, total.bytes, total.versions), (7, 127, 14));
     }

@@ -44,8 +44,7 @@ pub(super) fn decode(body: &[u8]) -> Result<String> {
 
 pub(super) fn check(body: &[u8]) -> Result<String> {
     let Arguments { before: Base64(before), value: Base64(value), .. } = serde_json::from_slice(body)?;
-    Ok(json!({ "broken_json": broken_json(&before, &value) })
-        .to_string())
+    Ok(json!({ "broken_json": broken_json(&before, &value) }).to_string())
 }
 
 fn identity(decoded: &Decoded) -> Value {
