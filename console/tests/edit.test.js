@@ -165,7 +165,7 @@ test("broken JSON replaces valid JSON only after a warning about that very text"
   await sees(page, /The stored value is valid JSON, and the new one is not.*line 1 column 12/);
   await editor(page).fill('{"port":8181,}');
   await press(page, "Save");
-  await sees(page, "position 13");
+  await sees(page, "line 1 column 14");
   assert.equal((await cluster.get("/json"))?.text, '{"port":80}');
 
   await confirm(page, "Save");

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use proto::mvccpb::KeyValue;
 use quorate_client::range::{key_range, prefix_range};
+use syntax::go::quote::escape_controls;
 
 /// A key at two revisions. It exists in at least one of them.
 #[derive(Clone)]
@@ -53,4 +54,9 @@ impl Scope {
             Scope::Prefix => prefix_range(key),
         }
     }
+}
+
+/// A key in a message.
+pub(crate) fn name(key: &[u8]) -> String {
+    escape_controls(key, &[])
 }

@@ -1,7 +1,6 @@
 //! Why there is no plan.
 
 use quorate_client::ErrorKind;
-use syntax::go::quote::escape_controls;
 
 use crate::guards::Refusal;
 
@@ -47,9 +46,4 @@ impl Error {
             _ => error.into(),
         }
     }
-}
-
-/// A key in a message.
-pub(crate) fn name(key: &[u8]) -> String {
-    escape_controls(key, &[])
 }

@@ -6,8 +6,7 @@ use bytes::Bytes;
 use k8s::Decoded;
 use serde::de::IgnoredAny;
 
-use crate::change::Change;
-use crate::error::name;
+use crate::change::{Change, name};
 
 /// Why a change is not made. The caller adds the remedy, unless it is the same in every tool.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

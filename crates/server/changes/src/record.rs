@@ -18,7 +18,7 @@ use base64::prelude::BASE64_STANDARD;
 use twox_hash::XxHash3_64;
 
 use crate::change::{Change, Scope};
-use crate::reach::Region;
+use crate::region::Region;
 
 /// One line of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]

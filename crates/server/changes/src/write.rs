@@ -13,8 +13,7 @@ use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, Tx
 use proto::mvccpb::KeyValue;
 use quorate_client::{Client, Code, ErrorKind};
 
-use crate::change::Change;
-use crate::error::name;
+use crate::change::{Change, name};
 use crate::record::Line;
 
 /// The limits of one txn. They are below the defaults of `--max-txn-ops` and `--max-request-bytes`.

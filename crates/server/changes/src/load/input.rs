@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use keyfile::{Entry, File, Incomplete};
 
-use crate::error::name;
+use crate::change::name;
 use crate::guards::{Refusal, check_name};
 use crate::record::digest;
 
