@@ -176,7 +176,7 @@ type Plan = {
   broken_json?: Base64[];
   /** Whether `allows_partial_name` would end the refusal. */
   is_partial_name?: boolean;
-  /** For a request with `written`: a key that differs from the file, although the plan has left it alone. */
+  /** For a request with `revisions`: a key that differs from the file, although the plan has left it alone. */
   missed?: Base64 | null;
 
   /** Of an undo: the number of keys that another client has changed since. */

@@ -25,6 +25,7 @@ test("a deleted prefix shows its way back, which survives a reload and can be un
   await follow(page, "Recent changes");
   await undo(page, "This creates 2 keys. Skipped: 1 key that changed again afterwards.");
   await sees(page, "The undo has changed 2 keys.");
+  await sees(page.locator("tr", { hasText: "Delete prefix" }), "undone");
   const values = () => Promise.all(["a", "b", "c"].map(async (name) => (await cluster.get(`/gone/${name}`))?.text));
   assert.deepEqual(await values(), ["old", "theirs", "old"]);
 

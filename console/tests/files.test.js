@@ -133,6 +133,7 @@ test("a large upload says that it is not atomic, stops at a conflict, and can be
 
   await choose(page, fileOf("/large/", many(300)));
   await sees(page, "This creates 171 keys and updates 1 key.");
+  await sees(page, "This continues an interrupted upload.");
   await confirm(page, "Upload");
   assert.deepEqual(await below("/large/"), many(300));
 
@@ -224,17 +225,23 @@ test("the preview knows the limits of the cluster", async (t) => {
   await sees(page, "The upload has changed 20 keys.");
 });
 
-test("an upload says so if another client has made the keys differ from the file", async (t) => {
+test("an upload notices each key that another client has made differ from the file", async (t) => {
   await cluster.put("/missed/same", "1");
   const page = await open(t, "keys?prefix=/missed/");
-  for (const [round, key] of ["/missed/same", "/missed/added"].entries()) {
-    await choose(page, fileOf("/missed/", { same: "1", round: `${round}` }));
-    await page.getByLabel("Delete the keys below").check();
-    await sees(page, "The upload is atomic.");
-    await cluster.put(key, "theirs");
-    await confirm(page, "Upload");
-    await sees(page, `${key} was changed by another client since the preview.`);
-  }
+  await choose(page, fileOf("/missed/", { same: "1", new: "1" }));
+  await page.getByLabel("Delete the keys below").check();
+  await sees(page, "This creates 1 key. Unchanged: 1 key.");
+  await cluster.put("/missed/same", "theirs");
+  await submit(page);
+  await sees(page, "Another client has written /missed/same since the preview. Nothing was written.");
+  assert.deepEqual(await below("/missed/"), { same: "theirs" });
+
+  await page.route("**/kv/txn", async (route) => {
+    await cluster.put("/missed/added", "theirs");
+    await route.continue();
+  });
+  await confirm(page, "Upload");
+  await sees(page, "has changed 2 keys, but it is not complete. Another client has written /missed/added");
 });
 
 test("the undo of an upload leaves what others have written before, between and after its transactions", async (t) => {

@@ -1,7 +1,7 @@
 // The page Recent changes: what this user has changed in this browser, and the way back.
 
 import { h, show } from "../lib/dom.js";
-import { count, date } from "../lib/format.js";
+import { clock, count, date } from "../lib/format.js";
 import { badge, empty, heading, keyName, table } from "../lib/widgets.js";
 import { recentChanges } from "./recent.js";
 import { announcement, undoButton } from "./undo.js";
@@ -9,8 +9,13 @@ import { announcement, undoButton } from "./undo.js";
 /** @param {import("../lib/route.js").View} view */
 export async function changesPage({ root, signal }) {
   const rows = recentChanges().map((change) => [
-    date(change.time),
-    h("div.row", change.action, change.unfinished && badge("warn", "interrupted")),
+    `${date(change.time)}, ${clock(change.time)}`,
+    h(
+      "div.row",
+      change.action,
+      change.unfinished && badge("warn", "interrupted"),
+      change.isUndone && badge("", "undone"),
+    ),
     keyName(change.subject),
     count(change.keys),
     undoButton(change, signal),

@@ -15,11 +15,14 @@ import { hexId } from "../lib/format.js";
  * @property {Bytes} key One that was changed. The member plans only for a user who may read it.
  * @property {number} keys The number of changes that are known to be written.
  * @property {string} record
+ * @property {boolean} [isUndone]
  * @property {{ identity: string, before: Int64 }} [unfinished] A repetition with this identity continues it.
  */
 
 const ITEM = "quorate-change-";
 const RECENT_MAX = 20;
+/** A later upload of the same file is a new change, as in etcdctl. */
+const REPETITION_MILLISECONDS_MAX = 3_600_000;
 
 const currentUser = () => monitor.survey?.user ?? "";
 const items = () => Object.keys(localStorage).filter((name) => name.startsWith(ITEM));
@@ -47,7 +50,19 @@ export function newChange(action, subject, key) {
 export function append(change, lines) {
   change.record += lines;
   change.time = Date.now();
-  localStorage.setItem(ITEM + change.id, JSON.stringify(change));
+  store(change);
+}
+
+/** @param {Recent} change */
+const store = (change) => localStorage.setItem(ITEM + change.id, JSON.stringify(change));
+
+/** A repetition no longer continues it. @param {Recent} change */
+export const markUndone = (change) => store({ ...change, isUndone: true, unfinished: undefined });
+
+/** Nothing remains to be repeated. @param {Recent} change */
+export function complete(change) {
+  change.unfinished = undefined;
+  append(change, "complete\n");
 }
 
 /** @param {Recent} change */
@@ -56,7 +71,7 @@ export const discard = ({ id }) => localStorage.removeItem(ITEM + id);
 /** The interrupted change that a plan repeats, if that can still be undone. @param {Plan} plan */
 export async function interruptedBy({ identity }) {
   const change = recentChanges().find(({ unfinished }) => unfinished && unfinished.identity === identity);
-  if (!change) return undefined;
+  if (!change || Date.now() - change.time > REPETITION_MILLISECONDS_MAX) return undefined;
   const request = { key: btoa(change.key), revision: change.unfinished?.before, count_only: true };
   return call("kv/range", request).then(
     () => change,

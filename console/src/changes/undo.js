@@ -10,6 +10,7 @@ import { go } from "../lib/route.js";
 import { onSessionEnd } from "../lib/session.js";
 import { button, keyName, notice, saveFile } from "../lib/widgets.js";
 import { planPanel } from "./panel.js";
+import { markUndone } from "./recent.js";
 
 /** @import { Child } from "../lib/dom.js" */
 /** @import { Recent } from "./recent.js" */
@@ -45,8 +46,9 @@ export function announcement(signal) {
 /** @param {Recent} change @param {AbortSignal} signal */
 export const undoButton = (change, signal) => button("Undo", () => openUndo(change, signal));
 
-/** @param {Recent} change @param {AbortSignal} signal */
-function openUndo({ action, subject, key, record }, signal) {
+/** @param {Recent} undone @param {AbortSignal} signal */
+function openUndo(undone, signal) {
+  const { action, subject, key, record } = undone;
   /** @param {Plan} refused */
   const explainRefusal = ({ refusal, is_too_large }) => [
     `This cannot be undone: ${visible(refusal ?? "")}. `,
@@ -59,6 +61,7 @@ function openUndo({ action, subject, key, record }, signal) {
     makePlan: (own) => plan("undo", { key: btoa(key) }, record, own),
     explainRefusal,
     onWritten({ change, outcome, problem }) {
+      if (!problem) markUndone(undone);
       const text = problem ?? h("strong", `The undo has changed ${plural(outcome.written, "key")}.`);
       announce(location.hash, change, text, problem ? "bad" : "good");
     },

@@ -27,10 +27,6 @@ export async function writePlan(plan, change, signal, onProgress) {
   append(change, plan.record ?? "");
 
   const outcome = await writeAll(plan, change, signal, onProgress);
-  if (outcome.written === changeCount(plan)) {
-    change.unfinished = undefined;
-    append(change, "complete\n");
-  }
   if (isNew && !outcome.written && !outcome.isUncertain) discard(change);
   return outcome;
 }

@@ -49,8 +49,8 @@ export function uploadFile(prefix, signal) {
     panel.refresh();
   }
 
-  /** @param {AbortSignal} own @param {[Int64, Int64]} [written] */
-  async function request(own, written) {
+  /** @param {AbortSignal} own @param {[Int64, Int64]} [revisions] */
+  async function request(own, revisions) {
     const options = {
       key: permitted(prefix),
       destination: targetField.hidden ? undefined : btoa(parseEscaped(target.value)),
@@ -58,7 +58,7 @@ export function uploadFile(prefix, signal) {
       allows_partial_name: partialName.checked,
       changes_leased: changesLeased.checked,
       creates_leased: createsLeased.checked,
-      written,
+      revisions,
     };
     return plan("load", options, (await file?.bytes) ?? "", own).catch((error) => {
       throw isDenied(error) ? new Error(UNREADABLE) : error;
@@ -79,24 +79,14 @@ export function uploadFile(prefix, signal) {
     return answer;
   }
 
-  /**
-   * Why the keys differ from the file after a complete upload, if so.
-   *
-   * @param {import("../changes/panel.js").Written} written
-   */
-  async function missed({ plan: { revision = "0" }, outcome: { revisions } }) {
-    const last = revisions.at(-1) ?? revision;
-    if (BigInt(last) - BigInt(revision) === BigInt(revisions.length)) return undefined;
-
-    const answer = await request(signal, [revision, last]).catch((error) => ({
-      refusal: explain(error),
+  /** @param {Plan} plan @param {Int64} later */
+  async function verify({ revision = "0" }, later) {
+    const { missed, refusal } = await request(signal, [revision, later]).catch((error) => ({
       missed: null,
+      refusal: explain(error),
     }));
-    if (!answer.missed && !answer.refusal) return undefined;
-    const cause = answer.missed
-      ? h("span", keyName(decode(answer.missed)), " was changed by another client since the preview.")
-      : `Others have written since the preview, and the keys cannot be compared again: ${visible(answer.refusal ?? "")}.`;
-    return [h("strong", "The keys may differ from the file. "), cause, " Upload it again, and check the new preview."];
+    if (missed) return ["Another client has written ", keyName(decode(missed)), " since the preview."];
+    return refusal ? `The keys cannot be compared again: ${visible(refusal)}.` : undefined;
   }
 
   const panel = planPanel({
@@ -104,10 +94,10 @@ export function uploadFile(prefix, signal) {
     subject: () => (targetField.hidden ? prefix : parseEscaped(target.value)),
     makePlan,
     explainRefusal: ({ refusal }) => visible(`${file?.name} cannot be uploaded: ${refusal}.`),
-    async onWritten(written) {
-      const problem = written.problem ?? (await missed(written));
-      const text = problem ?? h("strong", `The upload has changed ${plural(written.outcome.written, "key")}.`);
-      announce(prefixLink(prefix), written.change, text, problem ? "bad" : "good");
+    verify,
+    onWritten({ change, outcome, problem }) {
+      const text = problem || h("strong", `The upload has changed ${plural(outcome.written, "key")}.`);
+      announce(prefixLink(prefix), change, text, problem ? "bad" : "good");
     },
     signal,
   });

@@ -84,7 +84,11 @@ async function usageTable({ params, signal }, prefix) {
   const summary = request.largest_first && omitted ? `${sums}; ${plural(omitted, "smaller row")} omitted` : sums;
   return [
     ui.table(["Name", ">Keys", ">Versions", ">Size", "Share"], cells),
-    keyPager([summary, contains && h("span", ". ", hints)], params, request.largest_first ? undefined : next),
+    keyPager(
+      [summary, contains && h("span", ". For a deleted key, see the ", history, ".")],
+      params,
+      request.largest_first ? undefined : next,
+    ),
   ];
 }
 

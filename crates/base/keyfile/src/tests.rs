@@ -265,15 +265,28 @@ fn lines_that_a_person_has_ended_are_not_joined() {
     for quote in ["", "'", "\""] {
         let pem = format!("keys:\n  a: {quote}-----BEGIN X-----\n    {line}\n    -----END X-----{quote}\n");
         assert_refused(pem, 2, "continues on the next line");
-        assert_eq!(pairs(&format!("keys:\n  ä: {quote}{line} x\n    y{quote}\n")), format!("ä={line} x y"));
+        assert_eq!(
+            pairs(&format!("keys:\n  ä: {quote}{line} twelve-chars\n    y{quote}\n")),
+            format!("ä={line} twelve-chars y")
+        );
+
+        let keys = format!("keys:\n  a: {quote}ssh-ed25519 {line} a@b\n    ssh-ed25519 {line} c@d{quote}\n");
+        assert_refused(keys, 2, "continues on the next line");
     }
+    assert_eq!(
+        pairs(&format!("keys:\n  a: 'see the page\n    https://{line}'\n")),
+        format!("a=see the page https://{line}")
+    );
+    assert_refused(format!("keys:\n  a: {line}\n    /app/db/pool:20\n"), 2, "continues on the next line");
+    assert_refused("keys:\n  a: '\u{2028}    b'\n", 2, "U+2028");
     assert_refused("keys:\n  a: x\n\n    b:1\n", 2, "continues on the next line");
 }
 
 #[test]
 fn a_long_collection_is_refused_before_its_end_and_a_long_scalar_is_not() {
     let list = format!("[{}]", "ä,".repeat(COLLECTION_BYTES_MAX));
-    for (before, line) in [("", 1), ("keys:\n  a: b\n  ", 3), ("\u{feff}# [\r\nkeys:\r\n  \"ä\" ", 3), ("keys: { ", 1)]
+    for (before, line) in
+        [("", 1), ("keys:\n  a: b\n  ", 3), ("\u{feff}# [\r\nkeys:\r\n  \"ä\": b\r\n  ", 4), ("keys: { ", 1)]
     {
         let text = format!("{before}{list}");
         let mut unread = text.as_bytes();
@@ -281,6 +294,9 @@ fn a_long_collection_is_refused_before_its_end_and_a_long_scalar_is_not() {
         assert!(error.line == line && error.message.contains("more than 256 KiB"), "{error}");
         assert!(unread.len() > list.len() / 2);
     }
+
+    let after_comment = format!("keys:\n  #{}\n  {list}", "x".repeat(4 * COLLECTION_BYTES_MAX));
+    assert_refused(after_comment, 3, "more than 256 KiB");
 
     let scalars = format!("keys:\n  a: '{list}'\n  b: |-\n    {list}\n  c: x{list}\n  ? \"{list}\"\n  : d\n");
     assert_eq!(pairs(&scalars), format!("{list}=d|a={list}|b={list}|c=x{list}"));

@@ -9,8 +9,12 @@ use crate::text::Position;
 pub(crate) const COLLECTION_BYTES_MAX: usize = 256 << 10;
 /// A scalar follows fewer events than this at the beginning of a document.
 const EVENTS_MAX: usize = 16;
-/// Tools fold lines near column 80. A shorter line was ended by a person.
-const FOLDED_COLUMNS_MIN: usize = 70;
+/// A collection after long text may have this part of its size. Examining more often would take quadratic time.
+const COLLECTION_DIVISOR: usize = 16;
+/// NEL, LS and PS.
+pub(crate) const OLD_LINE_BREAKS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
+/// The width at which tools fold lines.
+const COLUMNS: usize = 80;
 
 pub(crate) struct Unparsed {
     text: String,
@@ -27,16 +31,21 @@ impl Unparsed {
     /// Fails with the line in which a collection begins that is too long.
     pub fn push(&mut self, character: char) -> Result<(), usize> {
         self.text.push(character);
-        if self.text.len() < self.examined_at {
+        let length = self.text.len();
+        if is_opening(character) {
+            self.examined_at = self.examined_at.min(length + COLLECTION_BYTES_MAX.max(length / COLLECTION_DIVISOR));
+        }
+        if length < self.examined_at {
             return Ok(());
         }
-        self.examined_at *= 2;
+
+        self.examined_at = 2 * length;
         self.check_scalar()
     }
 
     /// Parses the text with `@` for each opening character. That is valid within a scalar, and cannot begin a token.
     fn check_scalar(&self) -> Result<(), usize> {
-        let mut characters = self.text.chars().map(|it| if matches!(it, '[' | '{') { '@' } else { it });
+        let mut characters = self.text.chars().map(|it| if is_opening(it) { '@' } else { it });
         let error = Parser::new_from_iter(&mut characters).take(EVENTS_MAX).find_map(Result::err);
         match characters.next() {
             None => Ok(()),
@@ -44,15 +53,20 @@ impl Unparsed {
         }
     }
 
-    /// Whether the scalar in these lines is folded as tools do it, so that its writer wants the lines to be joined.
-    pub fn is_folded(&self, first_line: usize, last_line: usize, is_quoted: bool) -> bool {
-        let first = " ".repeat(self.start.1) + &self.text;
-        let lines: Vec<&str> = first.split('\n').take(last_line + 1 - self.start.0).collect();
+    /// Whether the scalar from `start` to this line is folded as tools do it, so that its writer wants the lines joined.
+    pub fn is_folded(&self, start: Position, last_line: usize, is_quoted: bool) -> bool {
+        let text = " ".repeat(self.start.1) + &self.text;
+        let lines: Vec<&str> = text.split('\n').take(last_line + 1 - self.start.0).collect();
 
-        lines[first_line.saturating_sub(self.start.0)..].array_windows().all(|[line, next]| {
+        lines[start.0.saturating_sub(self.start.0)..].array_windows().enumerate().all(|(at, [line, next])| {
             let is_written_out = line.trim().is_empty() || next.trim().is_empty() || line.ends_with('\\');
-            (is_quoted && is_written_out) || line.chars().count() >= FOLDED_COLUMNS_MIN
+            (is_quoted && is_written_out) || is_full(line, if at == 0 { start.1 } else { 0 }, next, is_quoted)
         })
+    }
+
+    /// Whether it has a character that only YAML 1.1 takes for a line break, and indents after.
+    pub fn has_old_line_break(&self) -> bool {
+        self.text.contains(OLD_LINE_BREAKS)
     }
 
     /// Drops the text before this position.
@@ -67,4 +81,19 @@ impl Unparsed {
         self.text.drain(..self.text.len() - characters.as_str().len());
         self.examined_at = COLLECTION_BYTES_MAX;
     }
+}
+
+fn is_opening(character: char) -> bool {
+    matches!(character, '[' | '{')
+}
+
+/// Whether a tool would end the line here. PyYAML does so at the first single space after the width. Others do so before
+/// the word that would pass it, which without quotes looks like a key that is indented by mistake.
+fn is_full(line: &str, value_column: usize, next: &str, is_quoted: bool) -> bool {
+    let characters: Vec<char> = line.chars().collect();
+    let mut overhang = characters.get(COLUMNS.max(value_column)..).unwrap_or_default().array_windows();
+    let could_end_earlier = overhang.any(|[before, space, after]| *space == ' ' && *before != ' ' && *after != ' ');
+
+    let word = if is_quoted { 1 + next.split_whitespace().next().map_or(0, |word| word.chars().count()) } else { 0 };
+    characters.len() + word > COLUMNS && !could_end_earlier
 }

@@ -9,7 +9,7 @@ use saphyr_parser::{BufferedInput, Event, Parser, ScalarStyle, Span, Tag};
 use crate::error::{Error, Result};
 use crate::text::{Position, Text};
 use crate::token::{BINARY, Token, Tokens, base64};
-use crate::unparsed::{COLLECTION_BYTES_MAX, Unparsed};
+use crate::unparsed::{COLLECTION_BYTES_MAX, OLD_LINE_BREAKS, Unparsed};
 
 pub(crate) struct Yaml<'a> {
     parser: Parser<'a, BufferedInput<Characters<'a>>>,
@@ -174,9 +174,14 @@ impl<'a> Yaml<'a> {
             return base64(text.as_bytes(), line).map(Token::Scalar);
         } else if is_block && text.is_empty() {
             "no indented lines follow | or >; put the value in quotes, or write \"\" for an empty one"
-        } else if !is_block && span.end.line() > line && !unparsed.is_folded(line, span.end.line(), !is_plain) {
+        } else if !is_block
+            && span.end.line() > line
+            && !unparsed.is_folded((line, span.start.col()), span.end.line(), !is_plain)
+        {
             "the value continues on the next line, and YAML would join the lines. Check its quotes and the next line's \
              indentation, or write | and the lines below it"
+        } else if !is_block && text.contains(OLD_LINE_BREAKS) && unparsed.has_old_line_break() {
+            "tools differ in whether U+0085, U+2028 and U+2029 end a line; write them as \\u2028 in double quotes"
         } else if is_plain && comments.front() == Some(&end) {
             "# begins a comment here. Put the value in quotes if # belongs to it, or else write a space after #"
         } else if is_plain && has_invisible_edge(text) {

@@ -38,12 +38,15 @@ pub enum Refusal {
     NotText(Bytes),
 }
 
-/// Refuses a key that continues the last name of the prefix. A slash ends a name, and so does a prefix that ends with
-/// any other separator.
+/// Whether a prefix ends with a letter or a digit, and not with a separator.
+pub fn ends_inside_name(prefix: &[u8]) -> bool {
+    prefix.last().is_some_and(|last| last.is_ascii_alphanumeric() || !last.is_ascii())
+}
+
+/// Refuses a key that continues the last name of the prefix with anything but a slash.
 pub fn check_name(prefix: &[u8], key: &[u8]) -> Result<(), Refusal> {
-    let is_inside = prefix.last().is_some_and(|last| last.is_ascii_alphanumeric() || !last.is_ascii());
     let next = key.strip_prefix(prefix).and_then(<[u8]>::first);
-    if is_inside && next.is_some_and(|next| *next != b'/') {
+    if ends_inside_name(prefix) && next.is_some_and(|next| *next != b'/') {
         let [prefix, key] = [prefix, key].map(Bytes::copy_from_slice);
         return Err(Refusal::Neighbour { prefix, key });
     }

@@ -60,6 +60,9 @@ impl Replay {
             if let Some(error) = Watcher::cancellation(&response) {
                 return Err(error.into());
             }
+            if response.created && !ends_with_event && silence == SILENCE {
+                watcher.request_progress().await;
+            }
             if response.events.is_empty() && !response.created && !ends_with_event {
                 seen = seen.max(response.header.unwrap_or_default().revision);
             }

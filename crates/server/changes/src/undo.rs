@@ -1,6 +1,6 @@
 //! Finds the changes that undo the txns of a record. It must never touch a key that another client has written last.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -98,10 +98,11 @@ impl Undo {
         Ok(undo)
     }
 
-    /// Whether the cluster still has the history that the undo of a record needs.
+    /// Whether this is the cluster of a record, and still has the history that its undo needs.
     pub async fn is_possible(client: &Client, record: &Record) -> bool {
-        let (Some(region), Some(before)) = (record.regions.first(), record.before()) else { return true };
-        client.range(region.count(before)).await.is_ok()
+        let (Some(region), Some(before)) = (record.regions.first(), record.before()) else { return false };
+        let response = client.range(region.count(before)).await;
+        response.is_ok_and(|response| response.header.unwrap_or_default().cluster_id == record.cluster)
     }
 }
 
@@ -128,9 +129,11 @@ impl History<'_> {
 
         let mut digests = BTreeMap::new();
         self.read(after, &mut |write| add(&mut digests, &write)).await?;
+        let revisions: BTreeSet<_> = digests.into_iter().map(|(revision, digest)| (Some(digest), revision)).collect();
         for txn in unanswered() {
-            let same = digests.range(txn.after + 1..).find(|(_, digest)| Some(**digest) == txn.digest);
-            own.extend(same.map(|(revision, _)| (*revision, txn.digest)));
+            let same =
+                revisions.range((txn.digest, txn.after)..=(txn.digest, i64::MAX)).find(|(_, it)| *it > txn.after);
+            own.extend(same.map(|(digest, revision)| (*revision, *digest)));
         }
         Ok(own)
     }

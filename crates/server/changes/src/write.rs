@@ -41,6 +41,19 @@ pub enum WriteError {
         /// The changes that were made.
         done: String,
     },
+    /// The values do not fit the cluster. No txn was sent.
+    #[error(
+        "this writes {} bytes, but only {} are free below the quota; nothing was changed. Compact the history, delete \
+         keys, or raise --quota-backend-bytes",
+        grouped(*needed),
+        grouped(*free)
+    )]
+    Quota {
+        /// The size of the keys and values.
+        needed: u64,
+        /// What the member reports.
+        free: u64,
+    },
     /// The cluster would refuse a txn. None was sent.
     #[error("{text}")]
     Rehearsal {
@@ -119,11 +132,20 @@ impl Writer {
 
     /// Takes the changes of the next txn, for a caller that cannot hold all of them at once.
     pub fn batch(&self, changes: &mut Peekable<impl Iterator<Item = Change>>) -> Vec<Change> {
+        self.take(changes, repeats_resource)
+    }
+
+    /// Takes as many changes as fit a txn, up to one that `is_excluded` from those before it.
+    fn take(
+        &self,
+        changes: &mut Peekable<impl Iterator<Item = Change>>,
+        is_excluded: fn(&[Change], &Change) -> bool,
+    ) -> Vec<Change> {
         let mut batch = Vec::new();
         let mut bytes = 0;
         while batch.len() + self.guards.len() < self.keys_max
             && let Some(change) = changes.next_if(|next| {
-                batch.is_empty() || (bytes + next.size_bytes() <= TXN_BYTES_MAX && !repeats_resource(&batch, next))
+                batch.is_empty() || (bytes + next.size_bytes() <= TXN_BYTES_MAX && !is_excluded(&batch, next))
             })
         {
             bytes += change.size_bytes();
@@ -169,6 +191,7 @@ impl Writer {
         changes: impl DoubleEndedIterator<Item = Change> + Clone,
         extent: Rehearsal,
     ) -> Result<(), WriteError> {
+        self.check_quota(changes.clone()).await?;
         if changes.clone().nth(1).is_some() {
             for change in [changes.clone().max_by_key(Change::size_bytes), changes.clone().next_back()] {
                 self.rehearse_batch(change.as_slice()).await?;
@@ -178,9 +201,25 @@ impl Writer {
         let mut changes = changes.peekable();
         let mut batches = 0;
         while changes.peek().is_some() && (extent == Rehearsal::All || batches < REHEARSED_BATCHES_MAX) {
-            let batch = self.batch(&mut changes);
+            let batch = self.take(&mut changes, |_, _| false);
             self.rehearse_batch(&batch).await?;
             batches += 1;
+        }
+        Ok(())
+    }
+
+    /// The cluster checks only each txn, and then refuses the writes of all clients.
+    async fn check_quota(&self, changes: impl Iterator<Item = Change>) -> Result<(), WriteError> {
+        let needed: usize = changes.filter_map(|change| change.after).map(|kv| kv.key.len() + kv.value.len()).sum();
+        if needed <= TXN_BYTES_MAX {
+            return Ok(());
+        }
+
+        // The user may lack the permission, and etcd 3.5 reports no quota.
+        let Ok(status) = self.client.status().await else { return Ok(()) };
+        let free = status.db_size_quota.saturating_sub(status.db_size_in_use).max(0).unsigned_abs();
+        if status.db_size_quota > 0 && needed as u64 > free {
+            return Err(WriteError::Quota { needed: needed as u64, free });
         }
         Ok(())
     }

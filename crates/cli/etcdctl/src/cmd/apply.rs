@@ -1,9 +1,10 @@
 //! Makes the changes that `load`, `revert` or `edit` has planned, and finds the command that undoes exactly those.
 
+use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use changes::guards::Refusal;
+use changes::guards::{Refusal, ends_inside_name};
 use changes::{Change, Line, Reach, Region, Rehearsal, Scope, WriteError, Writer};
 use clap::ArgMatches;
 use cmdline::confirm::DRY_RUN;
@@ -21,60 +22,83 @@ use crate::advice;
 pub const PARTIAL_NAME: Flag =
     Flag::switch("partial-name", "Let a prefix that ends inside a name, such as /app, also reach /app-dev/");
 
-/// What a run has done.
-pub struct Applied {
-    pub result: std::result::Result<(), WriteError>,
-    /// Absent if nothing was written, or if the record is needed and could not be saved.
-    pub undo: Option<String>,
-}
-
-/// A dry run fails wherever the real one would.
+/// A dry run tries every txn that the real one would send.
 pub fn rehearsal(matches: &ArgMatches) -> Rehearsal {
     if DRY_RUN.is_on(matches) { Rehearsal::All } else { Rehearsal::Samples }
 }
 
-/// Writes changes. A repetition of the command has the same `identity`, and its undo includes this run.
-pub async fn apply(
-    client: &Client,
-    writer: &mut Writer,
-    changes: impl Iterator<Item = Change> + Clone,
-    identity: u64,
-) -> Result<Applied> {
-    let reach = Reach::of(client, changes.clone().map(|change| change.key().clone())).await?;
-    let mut journal = Journal::begin(client, &reach, identity).await;
-    if journal.is_continued {
-        out::error_line(format_args!("This continues an interrupted run, which its undo therefore includes."));
-    }
-    if !writer.is_atomic(changes.clone())
-        && let Some(path) = journal.save()
-    {
-        // The process may be killed before it can report anything.
-        out::error_line(format_args!("If this is interrupted, repeat it, or undo it with `{}`.", by_record(path)));
-    }
+/// The writes of one command.
+pub struct Run {
+    client: Client,
+    pub writer: Writer,
+    journal: Journal,
+    /// Empty before the first txn.
+    regions: Vec<Region>,
+    creates_keys: bool,
+    is_uncertain: bool,
+}
 
-    let progress = Progress::new("writing");
-    let mut rest = changes.clone().peekable();
-    let mut result = Ok(());
-    while result.is_ok() && rest.peek().is_some() {
-        let batch = writer.batch(&mut rest);
-        result = writer.write(&batch, &|text| progress.set(text), &mut |line| journal.add(line)).await;
-    }
-    drop(progress);
-
-    if result.is_ok() {
-        journal.add(Line::Complete);
-    }
-    let needs_record =
-        journal.is_continued || !writer.was_alone() || matches!(result, Err(WriteError::Uncertain { .. }));
-    let undo = match writer.revisions() {
-        _ if needs_record => journal.save().map(by_record),
-        Some(revisions) => {
-            let deletes = changes.clone().any(|change| change.before.is_none());
-            Some(by_revisions(&reach.regions, revisions.start() - 1, *revisions.end(), deletes))
+impl Run {
+    /// Precedes the question. A repetition of the command has the same `identity`, and its undo includes this run.
+    pub async fn begin(client: Client, writer: Writer, identity: u64) -> Run {
+        let journal = Journal::open(&client, identity).await;
+        if journal.is_continued {
+            out::error_line(format_args!("This continues an interrupted run, which its undo therefore includes."));
         }
-        None => None,
-    };
-    Ok(Applied { result, undo })
+        Run { client, writer, journal, regions: Vec::new(), creates_keys: false, is_uncertain: false }
+    }
+
+    /// The outer error precedes the first txn.
+    pub async fn write(
+        &mut self,
+        changes: impl Iterator<Item = Change> + Clone,
+    ) -> Result<std::result::Result<(), WriteError>> {
+        let Run { client, writer, journal, .. } = self;
+        let reach = Reach::of(client, changes.clone().map(|change| change.key().clone())).await?;
+        reach.lines().for_each(|line| journal.add(line));
+        if !writer.is_atomic(changes.clone())
+            && let Some(path) = journal.save()
+        {
+            // The process may be killed before it can report anything.
+            out::error_line(format_args!("If this is interrupted, repeat it, or undo it with `{}`.", by_record(path)));
+        }
+
+        let progress = Progress::new("writing");
+        let mut rest = changes.clone().peekable();
+        let mut result = Ok(());
+        while result.is_ok() && rest.peek().is_some() {
+            let batch = writer.batch(&mut rest);
+            result = writer.write(&batch, &|text| progress.set(text), &mut |line| journal.add(line)).await;
+        }
+
+        self.regions = reach.regions;
+        self.creates_keys = changes.clone().any(|change| change.before.is_none());
+        self.is_uncertain = matches!(result, Err(WriteError::Uncertain { .. }));
+        Ok(result)
+    }
+
+    /// Returns the undo. There is none if nothing was written, or if it needs a record that cannot be saved.
+    pub fn end(&mut self, is_complete: bool) -> Option<String> {
+        let revisions = self.writer.revisions();
+        if is_complete {
+            self.journal.add(Line::Complete);
+        } else if revisions.is_some() {
+            // The repetition continues it.
+            self.journal.save();
+        }
+
+        let is_exact = !self.journal.is_continued && !self.is_uncertain && self.writer.was_alone();
+        let by_revisions =
+            |it: RangeInclusive<i64>| by_revisions(&self.regions, it.start() - 1, *it.end(), self.creates_keys);
+        match (is_exact, revisions) {
+            (false, _) => self.journal.save().map(by_record),
+            // Each region would need a command of its own.
+            (true, Some(revisions)) if self.regions.len() > 1 => {
+                Some(self.journal.save().map_or_else(|| by_revisions(revisions), by_record))
+            }
+            (true, revisions) => revisions.map(by_revisions),
+        }
+    }
 }
 
 /// Prints the undo, if there is one.
@@ -92,7 +116,11 @@ fn by_revisions(regions: &[Region], before: i64, last: i64, deletes: bool) -> St
     let revert = |Region { name, scope }: &Region| {
         // An argument cannot contain a zero byte.
         let length = name.iter().take_while(|byte| **byte != 0).count();
-        let prefix = if *scope == Scope::Key && length == name.len() { "" } else { " --prefix" };
+        let prefix = match scope {
+            Scope::Key if length == name.len() => "",
+            _ if ends_inside_name(&name[..length]) => " --prefix --partial-name",
+            _ => " --prefix",
+        };
         let command = advice::command(&format!("etcdctl revert --rev {before} --until-rev {last}{prefix}{delete_new}"));
         format!("{command} {}", shell_operand(&name[..length]))
     };

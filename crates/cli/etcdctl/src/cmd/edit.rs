@@ -21,7 +21,7 @@ use syntax::shell_operand;
 use tokio::process::Command;
 use tokio::signal::unix::SignalKind;
 
-use super::apply::{apply, print_undo, refused};
+use super::apply::{Run, print_undo, refused};
 use super::diff::is_json;
 use crate::advice;
 use crate::global::Session;
@@ -167,16 +167,18 @@ async fn write(session: &Session, current: KeyValue, value: &[u8]) -> Result<Opt
     let after = KeyValue { value: value.to_vec().into(), ..current.clone() };
     let change = Change { before: Some(current), after: Some(after) };
 
-    let applied =
-        apply(&client, &mut Writer::new(client.clone(), 1, "written"), std::iter::once(change), identity).await?;
-    match applied.result {
-        Ok(()) => Ok(applied.undo),
+    let mut run = Run::begin(client.clone(), Writer::new(client, 1, "written"), identity).await;
+    let result = run.write(std::iter::once(change)).await?;
+    let undo = run.end(true);
+    match result {
+        Ok(()) => Ok(undo),
         Err(WriteError::Conflict { .. }) => {
             Err(Failure::new(Exit::Error, "the key was changed or deleted during the edit, so nothing was written"))
         }
-        Err(WriteError::Refused { source, .. } | WriteError::Rehearsal { source, .. }) => Err(source.into()),
+        Err(WriteError::Refused { source, .. }) => Err(source.into()),
+        Err(error @ (WriteError::Rehearsal { .. } | WriteError::Quota { .. })) => Err(Failure::new(Exit::Error, error)),
         Err(WriteError::Uncertain { source, .. }) => {
-            let undo = applied.undo.map(|command| format!(", which `{command}` undoes")).unwrap_or_default();
+            let undo = undo.map(|command| format!(", which `{command}` undoes")).unwrap_or_default();
             Err(Failure::new(Exit::Error, format!("{source}; the value may have been written{undo}"))
                 .caused_by(&source))
         }

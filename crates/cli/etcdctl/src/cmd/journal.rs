@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use changes::{Line, Reach, Record, Undo};
+use changes::{Line, Record, Undo};
 use cmdline::out;
 use quorate_client::Client;
 
@@ -15,10 +15,12 @@ const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 /// Few clusters keep their history for this long.
 const AGE_MAX: Duration = Duration::from_hours(30 * 24);
+/// A later run with the same input is a new change. The earlier one may have been completed in another way.
+const REPETITION_DELAY_MAX: Duration = Duration::from_hours(1);
 
 /// The record of one run. It stays in memory until [`Journal::save`].
 pub struct Journal {
-    /// Runs with the same cluster and the same input share the part before the last hyphen.
+    /// The beginning of the file's name, which runs with the same input share.
     name: String,
     storage: Storage,
     /// Whether the file begins with an interrupted run.
@@ -33,25 +35,21 @@ enum Storage {
 }
 
 impl Journal {
-    /// Continues the record of an interrupted run with this identity, if that can still be undone.
-    pub async fn begin(client: &Client, reach: &Reach, identity: u64) -> Journal {
-        let stem = format!("{:x}-{identity:016x}-", reach.cluster);
-        let mut storage = Storage::Memory(String::new());
-        for path in
-            files().filter(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&stem)))
-        {
+    /// Continues the record of a run with this identity that was interrupted recently, if that can still be undone.
+    pub async fn open(client: &Client, identity: u64) -> Journal {
+        let name = format!("{identity:016x}-");
+        let is_candidate = |path: &PathBuf| {
+            path.file_name().is_some_and(|it| it.to_string_lossy().starts_with(&name))
+                && age(path) < REPETITION_DELAY_MAX
+        };
+        for path in files().filter(is_candidate) {
             if let Some((file, record)) = open_interrupted(&path)
                 && Undo::is_possible(client, &record).await
             {
-                storage = Storage::File(file, path);
-                break;
+                return Journal { name, storage: Storage::File(file, path), is_continued: true };
             }
         }
-
-        let is_continued = matches!(storage, Storage::File(..));
-        let mut journal = Journal { name: format!("{stem}{}", reach.revision), storage, is_continued };
-        reach.lines().for_each(|line| journal.add(line));
-        journal
+        Journal { name, storage: Storage::Memory(String::new()), is_continued: false }
     }
 
     pub fn add(&mut self, line: Line) {
@@ -99,6 +97,11 @@ fn files() -> impl Iterator<Item = PathBuf> {
     directory().and_then(fs::read_dir).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
+/// The time since the last write.
+fn age(path: &Path) -> Duration {
+    path.metadata().and_then(|it| it.modified()).ok().and_then(|time| time.elapsed().ok()).unwrap_or_default()
+}
+
 fn open_interrupted(path: &Path) -> Option<(File, Record)> {
     let mut file = OpenOptions::new().read(true).append(true).open(path).ok()?;
     file.try_lock().ok()?;
@@ -110,16 +113,12 @@ fn open_interrupted(path: &Path) -> Option<(File, Record)> {
 }
 
 fn create(name: &str, text: &str) -> io::Result<Storage> {
-    let is_old = |path: &PathBuf| {
-        let age = path.metadata().and_then(|it| it.modified()).ok().and_then(|time| time.elapsed().ok());
-        age.is_some_and(|age| age > AGE_MAX)
-    };
     // A record that remains does no harm.
-    files().filter(is_old).for_each(|path| drop(fs::remove_file(path)));
+    files().filter(|path| age(path) > AGE_MAX).for_each(|path| drop(fs::remove_file(path)));
 
     let directory = directory()?;
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&directory)?;
-    let path = directory.join(format!("{name}.{}", std::process::id()));
+    let path = directory.join(format!("{name}{:08x}", fastrand::u32(..)));
     let mut file = OpenOptions::new().append(true).create_new(true).mode(FILE_MODE).open(&path)?;
     file.try_lock()?;
     file.write_all(text.as_bytes())?;

@@ -19,7 +19,7 @@ use quorate_client::Client;
 use syntax::go::number::parse_int;
 
 use self::report::Preview;
-use super::apply::{PARTIAL_NAME, apply, refused, rehearsal};
+use super::apply::{PARTIAL_NAME, Run, refused, rehearsal};
 use super::confirm::{REPEAT, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
@@ -107,29 +107,38 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     warnings.iter().for_each(|warning| out::warning(warning));
     report::warn_of_json(&plan);
 
-    let mut undo = None;
+    let report = |writer: &Writer, undo: Option<&str>| match is_json {
+        true => report::json(&plan, writer, is_atomic, undo),
+        false => report::outcome(writer, undo),
+    };
+    if is_dry || rehearsed.is_err() {
+        return rehearsed.map_err(|error| interrupted(&error, REPEAT)).and(report(&writer, None));
+    }
+
+    let mut run = Run::begin(client.clone(), writer, input.identity()).await;
     let write = async {
-        rehearsed.map_err(|error| interrupted(&error, REPEAT))?;
-        if is_dry || plan.is_empty() {
+        if plan.is_empty() {
             return Ok(());
         }
-
         let question = (!is_json).then(|| format!("Change {}?", count(plan.len() as u64, "key")));
         let ask = if path == input::STANDARD_INPUT { ask_after_input } else { ask };
         ask(matches, question.as_deref())?;
+        if !YES.is_on(matches) {
+            verify(&client, &plan, 0, "Nothing was changed").await?;
+        }
 
-        let applied = apply(&client, &mut writer, plan.changes(), input.identity()).await?;
-        undo = applied.undo;
-        applied.result.map_err(|error| interrupted(&error, REPEAT))?;
-        verify(&client, &plan, &writer).await
+        run.write(plan.changes()).await?.map_err(|error| interrupted(&error, REPEAT))?;
+        match run.writer.revisions().map(|revisions| *revisions.end()) {
+            Some(last) if last - plan.revision > run.writer.txns() as i64 => {
+                verify(&client, &plan, last, "All changes of the preview were made").await
+            }
+            _ => Ok(()),
+        }
     };
     let result = write.await;
 
-    let reported = match is_json {
-        true => report::json(&plan, &writer, is_atomic, undo.as_deref()),
-        false => report::outcome(&writer, undo.as_deref()),
-    };
-    result.and(reported)
+    let undo = run.end(result.is_ok());
+    result.and(report(&run.writer, undo.as_deref()))
 }
 
 fn prefixes(matches: &ArgMatches) -> Result<Prefixes> {
@@ -164,20 +173,15 @@ async fn check_lease(client: &Client, lease: Option<i64>) -> Result<()> {
     Ok(())
 }
 
-/// Fails if another client has made the keys differ from the file in a way that no txn could notice.
-async fn verify(client: &Client, plan: &Plan<'_>, writer: &Writer) -> Result<()> {
-    let last = writer.revisions().map_or(plan.revision, |revisions| *revisions.end());
-    if last - plan.revision == writer.txns() as i64 {
-        return Ok(());
-    }
-
-    let _progress = Progress::new("checking the result");
-    let text = match plan.missed(client, last).await {
+/// Fails if another client has made a key differ from the file that no txn has a condition for. `done` is a sentence.
+async fn verify(client: &Client, plan: &Plan<'_>, revision: i64, done: &str) -> Result<()> {
+    let _progress = Progress::new("comparing the keys again");
+    let text = match plan.missed(client, revision).await {
         Ok(None) => return Ok(()),
         Ok(Some(key)) => {
-            format!("{} was changed by another client since the preview, and differs from the file", name(&key))
+            format!("another client has written {} since the preview, so it differs from the file", name(&key))
         }
-        Err(error) => format!("others have written since the preview, and the keys cannot be compared again: {error}"),
+        Err(error) => format!("the keys cannot be compared again: {error}"),
     };
-    Err(Failure::new(Exit::Error, format!("{text}. {REPEAT}")))
+    Err(Failure::new(Exit::Error, format!("{text}. {done}. {REPEAT}")))
 }

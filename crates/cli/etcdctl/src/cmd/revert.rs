@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use self::flags::{DELETE_NEW, PREFIX, RECORD, REV, UNTIL_REV};
 use self::plan::Plan;
-use super::apply::{PARTIAL_NAME, apply, print_undo, rehearsal};
+use super::apply::{PARTIAL_NAME, Run, print_undo, rehearsal};
 use super::confirm::{REPEAT, again, confirm, excerpt, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
@@ -85,7 +85,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let warnings = v2_nodes::warnings(&client, &plan.changes).await?;
     let mut writer = Writer::new(client.clone(), plan.changes.len(), "reverted");
-    let mut written = writer.rehearse(plan.changes.iter().cloned(), rehearsal(matches)).await;
+    let rehearsed = writer.rehearse(plan.changes.iter().cloned(), rehearsal(matches)).await;
     drop(progress);
 
     if !is_json {
@@ -93,19 +93,24 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
     warnings.iter().for_each(|warning| out::warning(warning));
 
-    let mut undo = None;
-    let mut confirmed = Ok(());
-    if written.is_ok() && !is_dry && !plan.changes.is_empty() {
-        confirmed = confirm(matches, is_json, plan.changes.len());
-        if confirmed.is_ok() {
-            let applied = apply(&client, &mut writer, plan.changes.iter().cloned(), plan.identity).await?;
-            (written, undo) = (applied.result, applied.undo);
-        }
+    let again = if RECORD.is_given(matches) { REPEAT.to_owned() } else { again(matches, plan.point.revision) };
+    let rehearsed = rehearsed.map_err(|error| interrupted(&error, &again));
+    if is_dry || rehearsed.is_err() {
+        return rehearsed.and(report(&plan, 0, None, is_json, matches));
     }
 
-    report(&plan, writer.applied(), undo.as_deref(), is_json, matches)?;
-    let again = if RECORD.is_given(matches) { REPEAT.to_owned() } else { again(matches, plan.point.revision) };
-    confirmed.and(written.map_err(|error| interrupted(&error, &again)))
+    let mut run = Run::begin(client, writer, plan.identity).await;
+    let write = async {
+        if plan.changes.is_empty() {
+            return Ok(());
+        }
+        confirm(matches, is_json, plan.changes.len())?;
+        run.write(plan.changes.iter().cloned()).await?.map_err(|error| interrupted(&error, &again))
+    };
+    let result = write.await;
+
+    let undo = run.end(result.is_ok());
+    result.and(report(&plan, run.writer.applied(), undo.as_deref(), is_json, matches))
 }
 
 fn subject(matches: &ArgMatches) -> Result<Subject> {

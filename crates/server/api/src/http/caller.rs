@@ -15,6 +15,8 @@ use tokio::sync::oneshot;
 
 /// The timeout of each request.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Other callers wait meanwhile.
+const WORK_TIMEOUT: Duration = Duration::from_secs(60);
 /// One revision can have any number of events.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
@@ -63,7 +65,9 @@ impl Caller {
             tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
                 let client = quorate_client::Client::served_by(config, serve).map_err(std::io::Error::other)?;
                 tokio::select! {
-                    result = work(client) => Ok(result),
+                    result = tokio::time::timeout(WORK_TIMEOUT, work(client)) => {
+                        result.map_err(|_| std::io::Error::other("this takes too long for the console. Use etcdctl"))
+                    }
                     _ = cancelled => Err(std::io::ErrorKind::Interrupted.into()),
                 }
             })

@@ -35,8 +35,9 @@ pub(super) const FILE_BYTES_MAX: usize = 6_000_000;
 const KEYS_MAX: usize = 100_000;
 /// The object before a file.
 const OPTIONS_BYTES_MAX: usize = 64 << 10;
-/// The old and the new versions of an undo.
-const UNDO_BYTES_MAX: usize = 32 << 20;
+/// The keys and values of a plan. For an undo, that includes the current ones.
+const PLAN_BYTES_MAX: usize = 32 << 20;
+const TOO_LARGE: &str = "these changes are too large for the console. Use etcdctl load";
 
 /// One plan is made at a time, because it takes several times the size of its file in memory.
 static PLANNER: Semaphore = Semaphore::const_new(1);
@@ -54,8 +55,8 @@ struct Options {
     allows_partial_name: bool,
     changes_leased: bool,
     creates_leased: bool,
-    /// The revision of a plan that was carried out, and that of its last txn. The answer then has only `missed`.
-    written: Option<[String; 2]>,
+    /// The revision of a plan and a later one, or 0 for now. The answer then has only `missed`.
+    revisions: Option<[String; 2]>,
 }
 
 pub(super) async fn answer(gateway: &Gateway, caller: Caller, head: Parts, body: HttpBody) -> Response<HttpBody> {
@@ -101,6 +102,10 @@ async fn load(client: &Client, body: &[u8], fields: &mut Value) -> Result<String
     if file.entries.len().max(count(client, prune.as_deref()).await?) > KEYS_MAX {
         return Err(format!("this concerns more than {KEYS_MAX} keys. Use etcdctl load").into());
     }
+    if file.entries.len().saturating_mul(destination.as_ref().map_or(0, Vec::len)) > PLAN_BYTES_MAX {
+        return Err(TOO_LARGE.into());
+    }
+
     let prefixes = Prefixes { source: None, destination, prune, allows_partial_name: options.allows_partial_name };
     let input = Input::new(file, prefixes).inspect_err(|error| {
         if let InputError::Refused(refusal) = error {
@@ -109,19 +114,24 @@ async fn load(client: &Client, body: &[u8], fields: &mut Value) -> Result<String
     })?;
 
     let leases = Leases { may_change: options.changes_leased, for_new_keys: options.creates_leased.then_some(0) };
-    let written = options.written.map(|[planned, last]| Result::Ok((planned.parse()?, last.parse()?))).transpose()?;
-    let revision = written.map_or(0, |(planned, _)| planned);
+    let revisions =
+        options.revisions.map(|[planned, last]| Result::Ok((planned.parse()?, last.parse()?))).transpose()?;
+    let revision = revisions.map_or(0, |(planned, _)| planned);
     let plan = Plan::make(client, &input, leases, revision, &mut |_| {}, &drop).await.inspect_err(|error| {
         if let changes::Error::Refused(refusal) = error {
             note_partial_name(refusal, fields);
         }
     })?;
-    if let Some((_, last)) = written {
+    if let Some((_, last)) = revisions {
         fields["missed"] = plan.missed(client, last).await?.as_deref().map_or(Value::Null, base64);
         return Ok(String::new());
     }
     if !plan.nodes.is_empty() {
         return Err("this changes nodes of API version 2. Use etcdctl load, which checks them".into());
+    }
+
+    if plan.changes().map(|change| change.size_bytes()).sum::<usize>() > PLAN_BYTES_MAX {
+        return Err(TOO_LARGE.into());
     }
 
     let Counts { unchanged, protected, without_lease, expired, .. } = plan.counts;
@@ -150,7 +160,7 @@ async fn undo(client: &Client, body: &[u8], fields: &mut Value) -> Result<String
     let record =
         Record::parse(str::from_utf8(text)?).map_err(|line| format!("line {line} of the record is invalid"))?;
     let Undo { mut changes, changed_since } =
-        Undo::plan(client, REQUEST_TIMEOUT, &record, UNDO_BYTES_MAX).await.inspect_err(|error| {
+        Undo::plan(client, REQUEST_TIMEOUT, &record, PLAN_BYTES_MAX).await.inspect_err(|error| {
             fields["is_too_large"] = matches!(error, changes::Error::TooLarge).into();
         })?;
 

@@ -144,8 +144,7 @@ impl<'a> Plan<'a> {
         self.len() == 0
     }
 
-    /// After the changes were made: a key that differs from the file at a later revision, although the plan has left
-    /// it alone. A write that follows one of the plan's own does not count.
+    /// A key that differs from the file at a later revision, or now for 0, although the plan leaves it alone.
     pub async fn missed(&self, client: &Client, revision: i64) -> Result<Option<Bytes>> {
         if self.counts.unchanged == 0 && self.input.prune.is_none() {
             return Ok(None);

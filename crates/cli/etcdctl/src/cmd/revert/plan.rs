@@ -71,11 +71,13 @@ impl Plan {
             Some(target) => target,
             None => Target::Revision(previous_revision(session, source.as_mut(), key).await?),
         };
+        if UNTIL_REV.is_given(matches) && source.is_none() {
+            check_history(&client, key, scope, REV.number(matches)).await?;
+        }
         let (mut old, point) = old_keys(&client, source, key, scope, target).await?;
         let had_keys = old.peek().await?.is_some();
 
-        let is_bounded = UNTIL_REV.is_given(matches);
-        let (before, rewritten) = if is_bounded {
+        let (before, rewritten) = if UNTIL_REV.is_given(matches) {
             let keys = keys_at(&client, key, scope, UNTIL_REV.number(matches), &UNTIL_REV).await?;
             let rewritten = written_after(session, scope.range(key), keys.point().revision).await?;
             (keys, rewritten)
@@ -99,8 +101,7 @@ impl Plan {
         if !had_keys && !DELETE_NEW.is_on(matches) {
             return Err(plan.nothing_existed(key, scope));
         }
-        // With --until-rev, the revisions select the keys.
-        if !is_bounded && !PARTIAL_NAME.is_on(matches) {
+        if !PARTIAL_NAME.is_on(matches) {
             plan.changes.iter().try_for_each(|change| check_name(key, change.key())).map_err(refused)?;
         }
         plan.without_expired(&client).await
@@ -134,6 +135,13 @@ fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
+}
+
+/// A later --rev would undo other changes, so the usual advice does not apply.
+async fn check_history(client: &Client, key: &[u8], scope: Scope, revision: i64) -> Result<()> {
+    let Err(past::Error::Compacted { .. }) = past::readable(client, key, scope, revision).await else { return Ok(()) };
+    let text = format!("{}. --archive reads them from a backup", changes::Error::Compacted { revision });
+    Err(Failure::new(Exit::Error, text))
 }
 
 /// The keys of a range that were written after a revision. Two listings would miss one that was created and deleted.

@@ -55,6 +55,10 @@ async fn files_are_written_and_planned_as_the_caller() {
         assert!(refused["refusal"].as_str().unwrap().contains(refusal), "{refused}");
     }
 
+    let options = json!({ "key": own, "destination": base64(&format!("/own/{}/", "x".repeat(10_000))) });
+    let widened = post("load", token, format!("{options}{}", super::support::numbered("/a/", 4000, "x"))).await.json();
+    assert!(widened["refusal"].as_str().unwrap().contains("too large for the console"), "{widened}");
+
     // The record is in the format of etcdctl.
     let txn = &plan["txns"][0];
     let written = post("v3/kv/txn", token, txn["request"].to_string()).await.json();

@@ -91,6 +91,15 @@ async fn the_limits_of_the_cluster_are_found_before_the_first_write() {
     low_limits(&Store::of("load-limits", our_program(), &LOW_LIMITS).await).await;
 }
 
+#[tokio::test]
+async fn a_load_that_would_exceed_the_quota_writes_nothing() {
+    let store = Store::of("load-quota", our_program(), &["--quota-backend-bytes=3000000"]).await;
+    for flag in ["--dry-run -w json", "--yes -w json"] {
+        store.load(flag, &numbered("/q/", 500, &"x".repeat(10_000))).expect(1, &["are free below the quota"]);
+    }
+    assert_eq!(store.revision().await, 1);
+}
+
 pub async fn permissions(store: &Store) {
     enable_auth(store.member()).await;
     for grant in ["readwrite /also/", "read /seen/"] {
@@ -98,7 +107,9 @@ pub async fn permissions(store: &Store) {
     }
     let friend = "--user=friend:f --yes";
     let loaded = store.load(friend, "keys:\n  /also/a: 1\n  /own/a: 1\n");
-    loaded.expect(0, &["Loaded 2 keys", " /also/a && etcdctl revert"]);
+    let record = loaded.expect(0, &["Loaded 2 keys"]).stdout.split('`').nth(1).unwrap().rsplit(' ').next().unwrap();
+    let undo = store.run(&format!("--user=friend:f revert --dry-run --record {record}")).await;
+    undo.expect(0, &["deleted /also/a", "deleted /own/a"]);
     store.load(&format!("{friend} --prune /own/"), &numbered("/own/", 2, "x")).expect(0, &["To delete: 1."]);
 
     let many = numbered("/own/", 200, "z").replace("prefix: /own/\n", "");
@@ -161,7 +172,7 @@ async fn a_value_that_a_tool_or_a_person_has_damaged_is_not_loaded_in_silence() 
 }
 
 #[tokio::test]
-async fn a_load_fails_if_another_client_has_made_the_keys_differ_from_the_file() {
+async fn nothing_is_written_if_another_key_has_come_to_differ_during_the_question() {
     let store = Store::start("load-missed").await;
     std::fs::write(store.path("keys.yaml"), numbered("/a/", 2, "x")).unwrap();
     for (key, exit) in [("/a/0000", "exit 1"), ("/a/added", "exit 1"), ("/b", "exit 0")] {
@@ -171,8 +182,9 @@ async fn a_load_fails_if_another_client_has_made_the_keys_differ_from_the_file()
 
         store.put(key, "theirs").await;
         terminal.type_keys(b"y\n");
-        let screen = terminal.wait_for(&["Loaded 1 key", "To undo it", exit]);
-        assert_eq!(screen.contains(&format!("{key} was changed by another client")), exit == "exit 1", "{screen}");
+        let screen = terminal.wait_for(&[exit]);
+        assert_eq!(screen.contains(&format!("another client has written {key}")), exit == "exit 1", "{screen}");
+        assert_eq!(store.get("/a/0001").await.is_some(), exit == "exit 0");
         assert_eq!(store.get(key).await.unwrap().value, "theirs");
     }
 }

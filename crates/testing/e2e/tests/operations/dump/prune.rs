@@ -43,7 +43,9 @@ async fn pruning_needs_a_whole_file_that_covers_the_prefix() {
 
     let before = store.revision().await;
     store.load("--yes --prune /a --source-prefix /a --partial-name", typed).expect(0, &["deleted /ab"]);
-    store.run(&format!("revert --yes --prefix /a --rev {before}")).await.expect(1, &["also reaches /ab"]);
+    for bound in [String::new(), format!(" --until-rev {}", before + 1)] {
+        store.run(&format!("revert --yes --prefix /a --rev {before}{bound}")).await.expect(1, &["also reaches /ab"]);
+    }
     store.run(&format!("revert --yes --prefix /a --rev {before} --partial-name")).await.expect(0, &["created /ab"]);
 }
 

@@ -122,7 +122,9 @@ async fn a_record_is_refused_without_its_history() {
     store.run(&format!("{revert} /a/")).await.expect(128, &["give neither"]);
 
     store.member().client().compact(CompactionRequest { revision, physical: true }).await.unwrap();
-    store.run(&revert).await.expect(1, &["has been compacted"]);
+    for revert in [revert, format!("revert --yes --prefix /a/ --rev {} --until-rev {revision}", revision - 1)] {
+        store.run(&revert).await.expect(1, &["no longer has the earlier values"]);
+    }
     assert_eq!(store.revision().await, revision);
     assert!(!store.run("load keys.yaml --prune /a/ --yes").await.expect(0, &[]).stderr.contains("continues"));
 }
@@ -149,4 +151,34 @@ async fn a_load_works_without_a_place_for_its_record() {
     let loaded = crate::inspect::support::run(load).await;
     store.undo(&loaded.expect(0, &["cannot write the record", "XDG_STATE_HOME"]).stdout).await;
     assert_eq!(store.contents("/a/").await, "");
+}
+
+#[tokio::test]
+async fn a_run_that_was_completed_in_another_way_joins_no_later_one() {
+    let store = Store::start("undo-completed").await;
+    let first = interrupted_load(&store).await;
+    for number in 128..200 {
+        store.put(format!("/a/{number:04}"), "new").await;
+    }
+    let repeated = store.run("load keys.yaml --prune /a/ --yes").await;
+    assert_eq!(record(&repeated.expect(0, &["Nothing to change"]).stdout), record(&first));
+
+    store.put("/a/0000", "drifted").await;
+    store.undo(&store.run("load keys.yaml --prune /a/ --yes").await.stdout).await;
+    assert_eq!(store.contents("/a/").await.matches("=new").count(), 199);
+}
+
+#[tokio::test]
+async fn a_load_that_has_missed_a_key_is_undone_with_its_repetition() {
+    let store = Store::start("undo-missed").await;
+    std::fs::write(store.path("keys.yaml"), numbered("/missed/", 2, &"x".repeat(200_000))).unwrap();
+
+    // The preview does not fit the pipe, so the load waits for the put.
+    let script = "set -o pipefail; etcdctl load keys.yaml --prune /missed/ --yes | \
+                  { read -r; etcdctl put /missed/extra theirs; tail -n 2; }";
+    let first = crate::inspect::support::run(store.shell(script)).await;
+    first.expect(1, &["Loaded 2 keys", "has written /missed/extra", "All changes of the preview were made"]);
+
+    store.undo(&store.run("load keys.yaml --prune /missed/ --yes").await.stdout).await;
+    assert_eq!(store.contents("/missed/").await, "extra=theirs");
 }

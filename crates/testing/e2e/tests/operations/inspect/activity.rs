@@ -33,7 +33,7 @@ async fn the_activity_of_all_members_shows_only_what_the_user_may_read() {
         (names(&both.0, "prefixes").len() == 4 && !names(&both.1, "prefixes").is_empty()).then_some(both)
     })
     .await;
-    assert_eq!(names(&of_root, "prefixes"), ["/own/b/", "/own/c/", &long[..256], "/secret/a/"]);
+    assert_eq!(names(&of_root, "prefixes"), ["/own/b/", "/own/c/", &long[..253], "/secret/a/"]);
     assert!(names(&of_root, "clients").contains(&"127.0.0.1 root".to_owned()), "{of_root}");
     assert!(names(&of_root, "slow").contains(&"/secret/a/1".to_owned()), "{of_root}");
     // A range beyond the permission, and a key that was cut, are not shown either.
