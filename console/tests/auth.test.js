@@ -47,9 +47,9 @@ test("an upload with one key that the user may not write changes none", async (t
   const lines = Array.from({ length: 200 }, (_, index) => `  /app/uploaded/${index}: 1\n`);
   const buffer = Buffer.from(`keys:\n${lines.join("")}  /shared/motd: mine\n`);
   await page.locator("[type=file]").setInputFiles({ name: "keys.yaml", mimeType: "", buffer });
-  await sees(page, "This creates 200 keys and updates 1 key.");
+  await sees(page, "permission denied for the key /shared/motd; nothing was changed");
   await press(page.getByRole("dialog"), "Upload");
-  await sees(page, "Your roles may not write all of these keys. Nothing was written.");
+  await sees(page, "There is no preview. Nothing was written.");
   assert.equal(await cluster.etcdctl("get /app/uploaded/ --prefix", ["--user", "root:root-password"]), "");
 });
 

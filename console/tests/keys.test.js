@@ -288,7 +288,7 @@ test("a search ignores case, and a backslash needs no escape", async (t) => {
   const page = await open(t, "keys?prefix=/case/&search=zebra");
   await sees(page.locator("td"), /^Zebra$/);
   await page.getByLabel("Search values too").check();
-  await sees(page.locator("td"), "stripes");
+  await sees(page.locator("td"), "Only the key matches.");
   /** @param {string} query */
   async function search(query) {
     await page.getByRole("searchbox").fill(query);
