@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
-use changes::{WriteError, Writer};
+use changes::{Rehearsal, WriteError, Writer};
 use past::Warn;
 use quorate_client::Client;
 use tokio::time::sleep;
@@ -78,6 +78,11 @@ impl Restore {
         // The Namespace may be created or deleted meanwhile.
         writer.guard(&namespace_key, namespace.as_ref());
         Ok(Restore { plan, point, namespace_exists, namespace_key, writer })
+    }
+
+    /// Finds out whether the cluster accepts the objects from this user. Changes nothing.
+    pub async fn rehearse(&mut self, extent: Rehearsal) -> std::result::Result<(), WriteError> {
+        self.writer.rehearse(self.plan.stages.iter().flatten().flatten().cloned(), extent).await
     }
 
     /// Writes the objects, and stops if one has changed since the plan was made.

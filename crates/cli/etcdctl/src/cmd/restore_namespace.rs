@@ -15,6 +15,7 @@ use inspect::words::count;
 use namespace::{Advice, Error, Layout, Options, Restore};
 use past::Scope;
 
+use super::apply::rehearsal;
 use super::confirm::{again, confirm, interrupted};
 use super::diff::is_json;
 use super::past_flags::{self, TIME, history_command, unreadable, warn};
@@ -105,6 +106,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut result = Ok(());
     if let Some(refusal) = &restore.plan.refusal {
         result = Err(Failure::new(Exit::Error, refusal.clone()));
+    } else if let Err(error) = restore.rehearse(rehearsal(matches)).await {
+        result = Err(interrupted(&error, &again));
     } else if !is_dry && objects > 0 {
         result = confirm(matches, is_json, objects);
         if result.is_ok() && !is_json {
