@@ -58,7 +58,6 @@ async function usageTable({ params, signal }, prefix) {
   const request = {
     prefix: btoa(prefix),
     contains: btoa(contains),
-    ignore_case: Boolean(contains),
     start: btoa(parseEscaped(params.start ?? "")),
     depth: contains ? 0 : 1,
     limit: ROWS_PER_PAGE,

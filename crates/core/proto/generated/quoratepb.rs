@@ -17,7 +17,7 @@ pub struct UsageRequest {
     /// Omits the rows with a smaller name. The total includes them.
     #[prost(bytes = "bytes", tag = "5")]
     pub start: ::prost::bytes::Bytes,
-    /// Counts only the keys that contain these bytes.
+    /// Counts only the keys that contain these bytes, with letters in any case.
     #[prost(bytes = "bytes", tag = "6")]
     pub contains: ::prost::bytes::Bytes,
     /// Answers without a quorum, and may be out of date.
@@ -27,9 +27,6 @@ pub struct UsageRequest {
     /// their size, their number, and the number of their keys.
     #[prost(bool, tag = "8")]
     pub history: bool,
-    /// Makes `contains` match letters in any case.
-    #[prost(bool, tag = "9")]
-    pub ignore_case: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageResponse {

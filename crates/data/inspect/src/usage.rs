@@ -1,6 +1,5 @@
 //! Adds up keys by prefix. Memory is bounded by the rows that are returned, however many keys there are.
 
-use std::borrow::Cow;
 use std::cmp::Reverse;
 
 use memchr::memmem::Finder;
@@ -61,7 +60,7 @@ impl Usage {
     /// No keys yet.
     pub fn new(request: UsageRequest) -> Usage {
         Usage {
-            filter: Finder::new(&folded(&request.contains, request.ignore_case)).into_owned(),
+            filter: Finder::new(&lower_case(&request.contains)).into_owned(),
             limit: if request.limit == 0 { ROWS_MAX } else { ROWS_MAX.min(request.limit as usize) },
             request,
             total: Sums::default(),
@@ -74,10 +73,13 @@ impl Usage {
         }
     }
 
+    fn matches(&self, key: &[u8]) -> bool {
+        self.request.contains.is_empty() || self.filter.find(&lower_case(key)).is_some()
+    }
+
     /// Adds a key with the size of its record and its version. Keys must ascend. Those without the prefix are ignored.
     pub fn add(&mut self, key: &[u8], bytes: u64, version: i64) {
-        if !key.starts_with(&self.request.prefix) || self.filter.find(&folded(key, self.request.ignore_case)).is_none()
-        {
+        if !key.starts_with(&self.request.prefix) || !self.matches(key) {
             return;
         }
         while self.open.last().is_some_and(|(length, _)| !key.starts_with(&self.path[..*length])) {
@@ -160,17 +162,14 @@ impl Usage {
     }
 }
 
-/// The bytes in lower case, if that is asked for. Those that are not UTF-8 stay.
-fn folded(bytes: &[u8], ignores_case: bool) -> Cow<'_, [u8]> {
-    if !ignores_case {
-        return bytes.into();
-    }
+/// Bytes that are not UTF-8 stay as they are.
+fn lower_case(bytes: &[u8]) -> Vec<u8> {
     let mut lower = Vec::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         lower.extend_from_slice(chunk.valid().to_lowercase().as_bytes());
         lower.extend_from_slice(chunk.invalid());
     }
-    lower.into()
+    lower
 }
 
 /// Rows with a lower rank come first.
@@ -215,8 +214,7 @@ mod tests {
         assert_eq!(rows(largest), "c=64 /b/=32 /b/y=32 /a/=28 /a/x/=24 /a/=4 /a.b=2 /a=1");
         assert_eq!(rows(UsageRequest { prefix: "/a".into(), ..at(1) }), "/a=1 /a.b=2 /a/=4 /a/x/=24");
         assert_eq!(rows(UsageRequest { contains: "x/".into(), ..at(0) }), "/a/x/1=8 /a/x/2=16");
-        let upper = |ignore_case| rows(UsageRequest { contains: "X/".into(), ignore_case, ..at(0) });
-        assert_eq!([upper(false), upper(true)], ["", "/a/x/1=8 /a/x/2=16"]);
+        assert_eq!(rows(UsageRequest { contains: "X/".into(), ..at(0) }), "/a/x/1=8 /a/x/2=16");
         let total = usage(at(3)).total.unwrap();
         assert_eq!((total.keys, total.bytes, total.versions), (7, 127, 14));
     }
