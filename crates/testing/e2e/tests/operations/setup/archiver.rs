@@ -175,6 +175,11 @@ mod timed {
     #[tokio::test]
     async fn a_member_that_can_write_takes_over_from_one_without_the_mount() {
         let mut setup = Setup::plan("setup-unmounted", &["127.0.0.1"; 3], "--archive backup --unencrypted").await;
+        // A member that cannot read the archive does not begin a cluster.
+        setup.start_all().await;
+        setup.cluster.members[0].crash();
+        until("the archiver has exited", async || archivers(&setup).is_empty().then_some(())).await;
+
         setup.page.run("sed -i '/^archive-location/s,backup,unmounted/backup,' hosts/m1/etcd.yaml").await;
         setup.start_all().await;
         expect_archived(&setup).await;
