@@ -100,15 +100,19 @@ impl Client {
     }
 
     fn with_login(config: Config, login: Option<Arc<Login>>) -> Result<Self> {
-        let endpoints = Arc::new(Endpoints::new(&config)?);
+        Ok(Self::with_endpoints(Endpoints::new(&config)?, config, login))
+    }
+
+    pub(crate) fn with_endpoints(endpoints: Endpoints, config: Config, login: Option<Arc<Login>>) -> Self {
+        let endpoints = Arc::new(endpoints);
         let login = login.unwrap_or_else(|| Arc::new(Login { endpoints: endpoints.clone(), token: Mutex::default() }));
-        Ok(Self {
+        Self {
             timeout: config.timeout,
             require_leader: config.require_leader,
             allows_batches: false,
             resumes_watches: false,
             shared: Arc::new(Shared { config, endpoints, login }),
-        })
+        }
     }
 
     /// A client with the same settings and its own connection to one endpoint, for requests to a specific member.

@@ -1,10 +1,7 @@
 //! The configuration of a [`Client`](crate::Client).
 
 use std::fmt;
-use std::os::unix::net::UnixStream;
-use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Endpoints and settings of a client. The defaults are those of etcd's own tools.
@@ -45,20 +42,6 @@ pub struct Config {
     pub response_bytes_max: usize,
     /// The credentials to use if authentication is enabled.
     pub credentials: Option<Credentials>,
-    /// It replaces the endpoints' addresses.
-    pub(crate) server: Option<Server>,
-}
-
-/// Serves a connection within this process. The socket does not block.
-#[derive(Clone)]
-pub(crate) struct Server(pub Arc<AssertUnwindSafe<Serve>>);
-
-type Serve = Box<dyn Fn(UnixStream) + Send + Sync>;
-
-impl fmt::Debug for Server {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Server")
-    }
 }
 
 /// TLS settings. By default, servers are verified against the system's trust store and no client certificate is sent.
@@ -176,7 +159,6 @@ impl Config {
             request_bytes_max: 2 * 1024 * 1024,
             response_bytes_max: i32::MAX as usize,
             credentials: None,
-            server: None,
         }
     }
 

@@ -8,6 +8,7 @@
 
 use std::future::{Ready, ready};
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,7 +30,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::address::{Address, Location};
 use crate::cause::Reason;
-use crate::config::{Config, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Server, Tls};
+use crate::config::{Config, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Tls};
 use crate::error::{Error, Result};
 use crate::liveness::{HEADER_BYTES, Liveness};
 use crate::resolver::Resolver;
@@ -53,11 +54,24 @@ const TLS_HINT: &str = "; is it etcd, and does it accept this client's certifica
 /// The error for a handshake that times out.
 const HANDSHAKE_TIMED_OUT: &str = "it accepts connections but does not respond; is it stopped, or not ready yet?";
 
+/// Serves a connection within this process. The socket does not block.
+#[derive(Clone)]
+pub(crate) struct Server(pub Arc<AssertUnwindSafe<Serve>>);
+
+type Serve = Box<dyn Fn(std::os::unix::net::UnixStream) + Send + Sync>;
+
+impl std::fmt::Debug for Server {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("Server")
+    }
+}
+
 /// Opens connections to one endpoint.
 #[derive(Debug)]
 pub(crate) struct Dialer {
     address: Address,
-    server: Option<Server>,
+    /// It replaces the address.
+    pub(crate) server: Option<Server>,
     tls: Option<Arc<tls::Client>>,
     transport: Endpoint,
     timeout: Duration,
@@ -102,16 +116,7 @@ impl Dialer {
             .user_agent(concat!("quorate-client/", env!("CARGO_PKG_VERSION")))
             .map_err(|error| bad(&error))?;
         let (timeout, connections_made) = (config.connect_timeout, AtomicUsize::new(0));
-        Ok(Self {
-            address,
-            server: config.server.clone(),
-            tls,
-            transport,
-            timeout,
-            ping_interval,
-            ping_timeout,
-            connections_made,
-        })
+        Ok(Self { address, server: None, tls, transport, timeout, ping_interval, ping_timeout, connections_made })
     }
 
     /// Connects and completes the HTTP/2 handshake. Also returns the server's initial limit on streams.

@@ -95,6 +95,11 @@ pub(crate) struct ConnectionHandle {
 
 impl Endpoints {
     pub(crate) fn new(config: &Config) -> Result<Self> {
+        Self::served_by(config, None)
+    }
+
+    /// With a server, no connection leaves the process.
+    pub(crate) fn served_by(config: &Config, server: Option<dial::Server>) -> Result<Self> {
         if config.endpoints.is_empty() {
             return Err(Error::Config(ConfigError::NoEndpoints));
         }
@@ -116,10 +121,13 @@ impl Endpoints {
         let mut all = Vec::with_capacity(config.endpoints.len());
         for (endpoint, address) in config.endpoints.iter().zip(addresses) {
             let tls = tls.clone().filter(|_| is_tls(&address));
+            let mut dialer = Dialer::new(config, endpoint, address, tls)?;
+            dialer.server = server.clone();
+
             let state = State::Down { until: Instant::now() };
             all.push(Arc::new(Target {
                 endpoint: endpoint.clone(),
-                dialer: Dialer::new(config, endpoint, address, tls)?,
+                dialer,
                 link: Mutex::new(Link { state, generation: 0, failed: 0, failed_in_a_row: 0 }),
                 trouble: Mutex::new(None),
                 has_trouble: AtomicBool::new(false),

@@ -17,7 +17,9 @@ pub use tls::{Encrypted, Stream};
 pub use self::connector::{ConnectError, Connector};
 pub use self::metrics::Page;
 use crate::call::{Client, Retry};
-use crate::config::{Config, Credentials, Server, Tls};
+use crate::config::{Config, Credentials, Tls};
+use crate::dial::Server;
+use crate::endpoints::Endpoints;
 use crate::error::Result;
 use crate::queue::{OnError, Waiter};
 use crate::range::{FROM_KEY, prefix_end};
@@ -27,7 +29,8 @@ use crate::session::Session;
 impl Client {
     /// A client whose connections are pairs of sockets. `serve` gets the other end of each, which does not block.
     pub fn served_by(config: Config, serve: impl Fn(UnixStream) + Send + Sync + 'static) -> Result<Self> {
-        Self::new(Config { server: Some(Server(Arc::new(AssertUnwindSafe(Box::new(serve))))), ..config })
+        let server = Server(Arc::new(AssertUnwindSafe(Box::new(serve))));
+        Ok(Self::with_endpoints(Endpoints::served_by(&config, Some(server))?, config, None))
     }
 
     /// A client with the same settings for another cluster, with different TLS settings and credentials.
