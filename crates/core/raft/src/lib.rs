@@ -30,12 +30,14 @@
 //! The files: `message` (protocol types), `tail` (the log in memory), `retained` (older entries for peers that catch
 //! up), `writes` (writes in flight), `voters` and `quorum` (configurations and majorities), `role` (per-role state),
 //! `election`, `fast_election` (when the leader is reported down), `replication` (leader), `follower`, `change`
-//! (membership), `progress` (one peer as the leader sees it), `read` (linearizable reads), `step` (validation and
-//! dispatch of messages), `contradiction` (protocol violations), `doubt` (a log that may have lost its end),
-//! `lost_vote` (and its term with it), `fingerprint` (for the model checker), `compaction`, `error`, `output`, `status`.
+//! (membership), `progress` (one peer as the leader sees it), `read` and `confirmation` (linearizable reads), `step`
+//! (validation and dispatch of messages), `contradiction` (protocol violations), `doubt` (a log that may have lost its
+//! end), `lost_vote` (and its term with it), `fingerprint` (for the model checker), `compaction`, `error`, `output`,
+//! `status`.
 
 mod change;
 mod compaction;
+mod confirmation;
 mod contradiction;
 mod doubt;
 mod dropped;
@@ -73,7 +75,7 @@ pub use message::{
 };
 pub use output::{Append, AppendMark, Output, ReadReady, SoftState};
 pub use progress::{SnapshotOutcome, Stream};
-pub use read::READS_WAITING_MAX;
+pub use read::{Forwarder, READS_WAITING_MAX};
 pub use retained::Fetch;
 pub use role::{Doubt, Role};
 pub use status::{PeerStatus, Status};

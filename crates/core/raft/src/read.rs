@@ -7,13 +7,18 @@
 //! returned, never used as keys (etcd issue 20418).
 //!
 //! A leader that has committed nothing in its term does not know yet what is committed: its reads are held back until then.
+//!
+//! No heartbeat is needed if the leader and the member that asks are a quorum. That member discards an answer of an older
+//! term, so an accepted one shows that neither had left the leader's term when the read began. A request has no term
+//! and may be late, so it confirms no other read, and is no sign of life. `docs/decisions/043-one-round-trip.md` has
+//! the argument.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
 use crate::voters::Voters;
-use crate::{Index, MemberId};
+use crate::{Index, MemberId, Term};
 
 /// How many reads may wait at a leader; more are rejected.
 pub const READS_WAITING_MAX: usize = 65_536;
@@ -26,6 +31,15 @@ const CONTEXTS_REMEMBERED: usize = 256;
 pub(crate) struct ReadRequest {
     pub(crate) from: MemberId,
     pub(crate) context: Bytes,
+}
+
+/// A follower that has forwarded a request to its leader outside of raft's messages.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Forwarder {
+    /// The follower.
+    pub id: MemberId,
+    /// Its term at some moment after the request had reached it.
+    pub term: Term,
 }
 
 /// The pending reads of a leader in one term.

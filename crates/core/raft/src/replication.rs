@@ -4,10 +4,8 @@
 //! peer. Rejected probes and heartbeat responses of lagging peers are handled at once, as in etcd.
 
 use crate::progress::{PROBE_BYTES_MAX, SnapshotOutcome, Stream};
-use crate::read::ReadRequest;
 use crate::role::{Leader, State};
-use crate::step::context_entry;
-use crate::{DropReason, Entry, Index, MemberId, Message, MessageKind, Raft, ReadReady, Snapshot, SnapshotMeta, Term};
+use crate::{DropReason, Entry, Index, MemberId, Message, MessageKind, Raft, Snapshot, SnapshotMeta, Term};
 
 /// What to do with an append that has no entries. It still carries the commit index and probes the peer's log.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -348,61 +346,6 @@ impl Raft {
             self.begin_read(request);
         }
         true
-    }
-
-    /// Handles a read on the leader.
-    pub(crate) fn lead_read(&mut self, request: ReadRequest) -> Result<(), DropReason> {
-        // A new leader has all committed entries, but its commit index may be behind its predecessor's until it commits
-        // an entry of its own. A read at that index could miss an acknowledged write (Raft, 8).
-        let knows_commit = self.tail.matches(self.commit, self.term);
-        let State::Leader(leader) = &mut self.state else {
-            unreachable!("only a leader answers reads");
-        };
-        if leader.reads.is_full() {
-            return Err(DropReason::TooManyReads);
-        }
-        match knows_commit {
-            true => self.begin_read(request),
-            false => leader.reads.hold(request),
-        }
-        Ok(())
-    }
-
-    /// Binds the read to the current commit index and schedules heartbeats to confirm the leadership.
-    fn begin_read(&mut self, request: ReadRequest) {
-        if self.voters.is_only_voter(self.config.id) {
-            return self.answer_read(request, self.commit);
-        }
-        let commit = self.commit;
-        if let State::Leader(leader) = &mut self.state {
-            // The heartbeat does not carry this index to a member that has yet to acknowledge it.
-            if let Some(peer) = leader.progress.get_mut(&request.from) {
-                peer.await_commit(commit);
-            }
-            leader.reads.add(request, commit);
-            leader.heartbeat = true;
-        }
-    }
-
-    /// Answers the reads that a quorum has confirmed.
-    pub(crate) fn confirm_reads(&mut self) {
-        let State::Leader(leader) = &mut self.state else {
-            return;
-        };
-        for (request, index) in leader.reads.confirm(self.config.id, &self.voters) {
-            self.answer_read(request, index);
-        }
-    }
-
-    fn answer_read(&mut self, request: ReadRequest, index: Index) {
-        if request.from == self.config.id {
-            self.reads.push(ReadReady { index, context: request.context });
-            return;
-        }
-        let mut message = Message::new(MessageKind::ReadIndexResp, request.from);
-        message.index = index;
-        message.entries = vec![context_entry(request.context)];
-        self.send(message);
     }
 
     /// Transfers leadership to `to`. A follower forwards the request to its leader. Proposals are dropped until the

@@ -195,11 +195,6 @@ impl Voters {
         self.is_voter(id) || self.is_learner(id)
     }
 
-    /// Whether `id` is the only voter.
-    pub(crate) fn is_only_voter(&self, id: MemberId) -> bool {
-        self.incoming == [id] && !self.is_joint()
-    }
-
     /// Every voter once, in order of id.
     pub(crate) fn voter_ids(&self) -> BTreeSet<MemberId> {
         self.incoming.iter().chain(&self.outgoing).copied().collect()
@@ -399,8 +394,6 @@ mod tests {
         let start = voters(&[1, 2]);
         assert_eq!(simple(&start, AddVoter, 2), start);
         assert_eq!(Voters::default().quorum_index(|_| 1), None);
-        assert!(
-            start.is_voter(MemberId(1)) && !start.is_only_voter(MemberId(1)) && voters(&[1]).is_only_voter(MemberId(1))
-        );
+        assert!(start.is_voter(MemberId(1)) && !start.is_voter(MemberId(3)));
     }
 }

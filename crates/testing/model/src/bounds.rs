@@ -9,6 +9,8 @@ pub struct Budget {
     pub resends: u8,
     /// Linearizable reads.
     pub reads: u8,
+    /// Renewals that a follower forwards.
+    pub renewals: u8,
     /// Transfers of leadership.
     pub transfers: u8,
     /// Reports that a leader is down, true or false.
@@ -33,6 +35,7 @@ const NONE: Budget = Budget {
     proposals: 0,
     resends: 0,
     reads: 0,
+    renewals: 0,
     transfers: 0,
     reports: 0,
     changes: 0,
@@ -57,8 +60,12 @@ pub struct Bounds {
     pub name: &'static str,
     /// The terms after the first.
     pub terms: u64,
-    /// How many of the three members vote at the beginning. The others are learners.
+    /// The number of members.
+    pub members: u64,
+    /// How many of them vote at the beginning. The others are learners.
     pub voters: usize,
+    /// If not empty, the only change is to these voters, through a joint configuration.
+    pub next_voters: &'static [u64],
     /// `--pre-vote`
     pub has_pre_vote: bool,
     /// Whether member 2 has missed the first election, and begins in doubt.
@@ -80,7 +87,9 @@ const fn bounds(name: &'static str, terms: u64, budget: Budget) -> Bounds {
     Bounds {
         name,
         terms,
+        members: 3,
         voters: 3,
+        next_voters: &[],
         has_pre_vote: false,
         begins_in_doubt: false,
         torn: &[1, 2],
@@ -98,6 +107,8 @@ const fn narrow(bounds: Bounds, block_writes: usize, slow: &'static [u64]) -> Bo
 
 const TEAR: Budget = Budget { tears: 1, ..NONE };
 const WRITE: Budget = Budget { proposals: 1, ..NONE };
+const READ: Budget = Budget { reads: 1, ..NONE };
+const RENEWAL: Budget = Budget { renewals: 1, ..NONE };
 
 /// The checks of `cargo x check`.
 pub const SHORT: &[Bounds] = &[
@@ -112,6 +123,8 @@ pub const SHORT: &[Bounds] = &[
     bounds("transfer", 2, Budget { transfers: 1, reads: 1, ..NONE }),
     bounds("resend", 1, Budget { resends: 1, late: 1, ..WRITE }),
     bounds("change", 1, Budget { changes: 1, ..WRITE }),
+    bounds("late-answer", 1, Budget { late: 1, ..READ }),
+    bounds("renewal", 2, RENEWAL),
 ];
 
 /// The checks that `cargo x check --all` adds.
@@ -135,6 +148,22 @@ pub const LONG: &[Bounds] = &[
     bounds("late-transfer", 2, Budget { transfers: 1, late: 1, ..WRITE }),
     bounds("first-read", 1, Budget { reads: 1, cuts: 2, ..WRITE }),
     bounds("late-read", 1, Budget { reads: 2, late: 1, ..NONE }),
+    bounds("read-after-crash", 1, Budget { reads: 2, late: 1, crashes: 1, ..NONE }),
+    Bounds { members: 4, ..bounds("learner-read", 1, READ) },
+    Bounds { members: 4, voters: 4, ..bounds("four-voters", 1, Budget { changes: 1, ..READ }) },
+    Bounds { members: 5, voters: 5, ..bounds("five-voters", 1, Budget { late: 1, ..READ }) },
+    narrow(bounds("read-and-change", 1, Budget { changes: 1, slow_stores: 1, ..READ }), 0, &[1]),
+    Bounds { members: 4, next_voters: &[4], ..bounds("joint-read", 1, Budget { changes: 1, cuts: 1, ..READ }) },
+    Bounds {
+        voters: 2,
+        next_voters: &[3],
+        ..narrow(bounds("read-after-joint", 1, Budget { changes: 1, slow_stores: 1, ..READ }), 0, &[1])
+    },
+    bounds("first-renewal", 1, Budget { proposals: 1, cuts: 2, ..RENEWAL }),
+    bounds("renewal-and-transfer", 2, Budget { transfers: 1, crashes: 1, ..RENEWAL }),
+    Bounds { keeps_record: false, ..bounds("renewal-and-lost-record", 1, Budget { tears: 1, ..RENEWAL }) },
+    narrow(bounds("renewal-and-change", 1, Budget { changes: 1, slow_stores: 1, ..RENEWAL }), 0, &[1]),
+    Bounds { members: 4, ..bounds("learner-renewal", 1, RENEWAL) },
     bounds("two-changes", 1, Budget { changes: 2, cuts: 1, ..WRITE }),
     bounds("unapplied-changes", 1, Budget { changes: 2, slow_stores: 1, ..WRITE }),
 ];

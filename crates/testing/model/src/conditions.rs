@@ -1,6 +1,8 @@
 //! The conditions on which raft's safety rests. A check that passes proves something only if it fails without them.
 
-use crate::rules::Violation::{self, AppliedTwice, Contradiction, Divergence, LostWrite, StaleRead, TwoLeaders};
+use crate::rules::Violation::{
+    self, AppliedTwice, Contradiction, Divergence, LostWrite, StaleRead, StaleRenewal, TwoLeaders,
+};
 
 /// A piece of the source, and what happens if it is replaced.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +23,8 @@ const ELECTION: &str = "core/raft/src/election.rs";
 const LIB: &str = "core/raft/src/lib.rs";
 const STEP: &str = "core/raft/src/step.rs";
 const REPLICATION: &str = "core/raft/src/replication.rs";
+const CONFIRMATION: &str = "core/raft/src/confirmation.rs";
+const QUORUM: &str = "self.voters.tally(is_in_term) == Tally::Won";
 const HELD: &str = "AppResp | Vote | VoteResp | PreVote | PreVoteResp =>";
 
 /// All of them.
@@ -168,9 +172,83 @@ pub const CONDITIONS: &[Condition] = &[
     },
     Condition {
         rule: "a new leader answers reads after its first commit",
-        file: REPLICATION,
-        edit: ("let knows_commit = self.tail.matches(self.commit, self.term);", "let knows_commit = true;"),
+        file: CONFIRMATION,
+        edit: ("let knows_commit = self.knows_commit();", "let knows_commit = true;"),
         failure: ("first-read", StaleRead),
+    },
+    Condition {
+        rule: "a leader that asks itself counts once",
+        file: CONFIRMATION,
+        edit: (QUORUM, "self.voters.is_voter(other)"),
+        failure: ("late-answer", StaleRead),
+    },
+    Condition {
+        rule: "a learner that asks does not count",
+        file: CONFIRMATION,
+        edit: (QUORUM, "other != self.config.id"),
+        failure: ("learner-read", StaleRead),
+    },
+    Condition {
+        rule: "a leader and one voter that asks are no quorum of five",
+        file: CONFIRMATION,
+        edit: (QUORUM, "other != self.config.id && self.voters.is_voter(other)"),
+        failure: ("five-voters", StaleRead),
+    },
+    Condition {
+        rule: "a leader and the member that asks are a quorum of the outgoing voters",
+        file: CONFIRMATION,
+        edit: (QUORUM, "crate::quorum::majority_vote(&self.voters.state().voters, is_in_term) == Tally::Won"),
+        failure: ("joint-read", StaleRead),
+    },
+    Condition {
+        rule: "a leader and the member that asks are a quorum of the incoming voters",
+        file: CONFIRMATION,
+        edit: (
+            QUORUM,
+            "self.voters.tally(is_in_term) == Tally::Won || self.voters.is_joint() \
+             && crate::quorum::majority_vote(&self.voters.state().voters_outgoing, is_in_term) == Tally::Won",
+        ),
+        failure: ("read-after-joint", StaleRead),
+    },
+    Condition {
+        rule: "a member that asks discards an answer of an older term",
+        file: STEP,
+        edit: ("|| message.term == self.term {", "|| message.term == self.term || message.kind == ReadIndexResp {"),
+        failure: ("late-answer", StaleRead),
+    },
+    Condition {
+        rule: "a member that asks reuses no context after a restart",
+        file: "testing/model/src/step.rs",
+        edit: ("let context = Bytes::from(vec![serial]);", "let context = Bytes::from(vec![0]);"),
+        failure: ("read-after-crash", StaleRead),
+    },
+    Condition {
+        rule: "a member that asks confirms no other read",
+        file: CONFIRMATION,
+        edit: (
+            "if is_confirmed {\n",
+            "if is_confirmed {\nlet newest = leader.reads.heartbeat_context();\n\
+             leader.reads.answered(request.from, &newest);\nself.confirm_reads();\n",
+        ),
+        failure: ("late-read", StaleRead),
+    },
+    Condition {
+        rule: "only the leader of the forwarder's term confirms a renewal without a round",
+        file: CONFIRMATION,
+        edit: (" && forwarder.term == self.term", ""),
+        failure: ("renewal", StaleRenewal),
+    },
+    Condition {
+        rule: "a new leader confirms a renewal after its first commit",
+        file: CONFIRMATION,
+        edit: ("leads_its_term && self.knows_commit()", "leads_its_term"),
+        failure: ("first-renewal", StaleRenewal),
+    },
+    Condition {
+        rule: "a leader and the forwarder of a renewal are a quorum",
+        file: CONFIRMATION,
+        edit: (" && self.is_quorum_with(forwarder.id)", ""),
+        failure: ("learner-renewal", StaleRenewal),
     },
     Condition {
         rule: "a late response to a heartbeat confirms no later read",

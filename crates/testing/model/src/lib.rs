@@ -1,4 +1,4 @@
-//! Checks every state that three members of the real `raft` crate can reach within small [`Bounds`].
+//! Checks every state that a few members of the real `raft` crate can reach within small [`Bounds`].
 //!
 //! The simulator draws schedules at random, and rarely meets a corner that needs ten steps in one order. This crate gives
 //! the steps to stateright, which tries them all. It must never contain a copy of raft's logic: it stands in only for

@@ -55,13 +55,16 @@ pub struct Member {
 }
 
 /// The data of an entry that changes the configuration. `serial` makes it unique.
-pub fn encode_change(kind: ChangeKind, id: MemberId, serial: u8) -> Bytes {
-    Bytes::from(vec![kind as u8, id.0 as u8, serial])
+pub fn encode_change(changes: &[(ChangeKind, MemberId)], serial: u8) -> Bytes {
+    changes.iter().flat_map(|(kind, id)| [*kind as u8, id.0 as u8]).chain([serial]).collect()
 }
 
+/// Several changes enter a joint configuration, and the leader's empty entry leaves it.
 fn decode_change(data: &[u8]) -> ConfChange {
-    let kind = ChangeKind::try_from(i32::from(data[0])).expect("the model has encoded it");
-    ConfChange::simple(kind, MemberId(data[1].into()))
+    let decode = |&[kind, id]: &[u8; 2]| {
+        (ChangeKind::try_from(i32::from(kind)).expect("the model has encoded it"), MemberId(id.into()))
+    };
+    ConfChange { changes: data.as_chunks().0.iter().map(decode).collect(), ..ConfChange::default() }
 }
 
 impl Member {

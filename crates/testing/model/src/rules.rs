@@ -1,7 +1,7 @@
 //! What must hold in every state. These rules know only what clients and peers can see.
 
 use bytes::Bytes;
-use raft::{Index, Raft, Term};
+use raft::{Forwarder, Index, Raft, Term};
 
 use crate::member::BASE;
 
@@ -16,12 +16,31 @@ pub enum Violation {
     TwoLeaders,
     /// A read may be answered without an entry that was committed before it began.
     StaleRead,
+    /// A renewal may be confirmed by a leader that was replaced before it began, or that has missed a commit from then.
+    StaleRenewal,
     /// A proposal is committed twice.
     AppliedTwice,
     /// A member refuses a message as one that no correct peer can have sent.
     Contradiction,
     /// An assertion has failed.
     Panic,
+}
+
+/// A forwarded renewal, and what had happened before it began.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct Renewal {
+    pub forwarder: Forwarder,
+    pub committed: Index,
+    /// The last term in which a leader was elected.
+    pub last_led: Term,
+}
+
+impl Renewal {
+    /// Checks what this member would do if the renewal arrived now.
+    pub fn check(&self, raft: &Raft) -> Result<(), Violation> {
+        let is_stale = raft.term() < self.last_led || raft.commit() < self.committed;
+        if is_stale && raft.is_confirmed_by(self.forwarder) { Err(Violation::StaleRenewal) } else { Ok(()) }
+    }
 }
 
 #[derive(Clone, Debug, Hash)]

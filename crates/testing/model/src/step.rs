@@ -1,16 +1,16 @@
 //! Everything that can happen next.
 //!
-//! An event begins an exchange between two members, and its other messages are lost. The third member hears of it
+//! An event begins an exchange between two members, and its other messages are lost. The other members hear of it
 //! through a later event, such as a heartbeat. Nothing else happens during an exchange, so other orders come from the
 //! exchanges that are cut, the messages that are late, and slow disks and Stores. Timers need no budget.
 
 use bytes::Bytes;
-use raft::{ChangeKind, Doubt, EntryKind, MemberId, Message, MessageKind, Role};
+use raft::{ChangeKind, Doubt, EntryKind, Forwarder, MemberId, Message, MessageKind, Role};
 
 use crate::bounds::Bounds;
 use crate::member::{Member, encode_change};
-use crate::rules::Violation;
-use crate::world::{IDS, World};
+use crate::rules::{Renewal, Violation};
+use crate::world::World;
 
 /// One step of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,9 +44,13 @@ pub enum Event {
     /// It proposes again what a later term has superseded, as Core does.
     Resend,
     Read,
+    /// A follower forwards a renewal.
+    Renew,
     /// A leader hands over, without waiting for its successor to catch up.
     Transfer(MemberId),
     Change(ChangeKind, MemberId),
+    /// A leader proposes [`Bounds::next_voters`].
+    JointChange,
     Crash,
     /// It crashes, and loses a block with this many synced writes.
     Tear(usize),
@@ -108,6 +112,8 @@ fn events_at(world: &World, bounds: &Bounds, member: &Member, add: &mut dyn FnMu
         (Event::Propose, budget.proposals > 0 && (member.leads() || has_leader && proposes_as_follower(world, member))),
         (Event::Resend, superseded(member).is_some() && raft.binding_term().is_some()),
         (Event::Read, budget.reads > 0 && (member.leads() || has_leader)),
+        (Event::Renew, budget.renewals > 0 && has_leader),
+        (Event::JointChange, budget.changes > 0 && member.leads() && !bounds.next_voters.is_empty()),
         (Event::Crash, budget.crashes > 0),
         (Event::SlowDisk, budget.slow_disks > 0 && may_be_slow && !has_slow_disk),
         (Event::Write, has_unwritten),
@@ -123,14 +129,14 @@ fn events_at(world: &World, bounds: &Bounds, member: &Member, add: &mut dyn FnMu
         (0..=member.disk.losable_writes()).map(Event::Tear).for_each(&mut *add);
     }
     if member.leads() && budget.transfers > 0 {
-        IDS.into_iter().filter(|id| *id != raft.id()).map(Event::Transfer).for_each(&mut *add);
+        world.ids().filter(|id| *id != raft.id()).map(Event::Transfer).for_each(&mut *add);
     }
-    if member.leads() && budget.changes > 0 {
+    if member.leads() && budget.changes > 0 && bounds.next_voters.is_empty() {
         let voters = raft.conf_state().voters;
         let kind = |id| if voters.contains(&id) { ChangeKind::Remove } else { ChangeKind::AddVoter };
         // The only voter would have the only copy of a write.
         let is_allowed = |id: &MemberId| bounds.budget.tears == 0 || voters.len() > 2 || !voters.contains(id);
-        IDS.into_iter().filter(is_allowed).for_each(|id| add(Event::Change(kind(id), id)));
+        world.ids().filter(is_allowed).for_each(|id| add(Event::Change(kind(id), id)));
     }
 }
 
@@ -191,6 +197,11 @@ fn happen(world: &mut World, bounds: &Bounds, id: MemberId, event: Event) -> Res
         world.late.retain(|message| (message.to, message.kind) != (id, MessageKind::PreVoteResp));
     }
 
+    if event == Event::Renew {
+        let forwarder = Forwarder { id, term: world.member(id).raft.term() };
+        world.renewals.push(Renewal { forwarder, committed: needed, last_led: world.last_led });
+    }
+
     world.change(id, |member| match event {
         Event::Timeout => {
             member.lose_leader();
@@ -212,13 +223,20 @@ fn happen(world: &mut World, bounds: &Bounds, id: MemberId, event: Event) -> Res
             member.reads.push((context.clone(), needed));
             member.raft.read(context).expect("a leader is known");
         }
+        Event::Renew => {}
         Event::Transfer(to) => {
             member.raft.transfer_leader(to);
             member.raft.force_transfer();
         }
         // A leader that hands over or was removed takes none.
         Event::Change(kind, of) => {
-            _ = member.raft.propose_change(EntryKind::ConfChange, encode_change(kind, of, serial))
+            _ = member.raft.propose_change(EntryKind::ConfChange, encode_change(&[(kind, of)], serial))
+        }
+        Event::JointChange => {
+            let added = bounds.next_voters.iter().map(|id| (ChangeKind::AddVoter, MemberId(*id)));
+            let removed = member.raft.conf_state().voters.into_iter().map(|id| (ChangeKind::Remove, id));
+            let changes: Vec<_> = removed.chain(added).collect();
+            _ = member.raft.propose_change(EntryKind::ConfChangeV2, encode_change(&changes, serial));
         }
         Event::Crash => member.restart(),
         Event::Tear(writes) => member.tear(writes, bounds.keeps_record),
@@ -242,8 +260,9 @@ fn spend(world: &mut World, event: Event) -> u8 {
         Event::Propose => &mut budget.proposals,
         Event::Resend => &mut budget.resends,
         Event::Read => &mut budget.reads,
+        Event::Renew => &mut budget.renewals,
         Event::Transfer(_) => &mut budget.transfers,
-        Event::Change(..) => &mut budget.changes,
+        Event::Change(..) | Event::JointChange => &mut budget.changes,
         Event::Crash => &mut budget.crashes,
         Event::Tear(_) => &mut budget.tears,
         Event::SlowDisk => &mut budget.slow_disks,

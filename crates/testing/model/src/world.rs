@@ -11,12 +11,10 @@ use raft::{ConfState, MemberId, Message, MessageKind, PeerStatus, Refused, Strea
 use crate::bounds::{Bounds, Budget};
 use crate::disk::Disk;
 use crate::member::Member;
-use crate::rules::{Committed, Violation};
+use crate::rules::{Committed, Renewal, Violation};
 
 /// The term in which member 1 leads at the beginning.
 pub const FIRST_TERM: Term = Term(2);
-/// The ids of the members.
-pub const IDS: [MemberId; 3] = [MemberId(1), MemberId(2), MemberId(3)];
 
 /// A part of a state that most steps leave alone. States share it, and it is hashed once.
 #[derive(Debug)]
@@ -53,13 +51,17 @@ impl<T> Deref for Shared<T> {
 #[derive(Clone, Debug, Hash)]
 #[expect(clippy::derived_hash_with_manual_eq, reason = "equal states are those with equal hashes")]
 pub struct World {
-    members: [Shared<Member>; 3],
+    members: Vec<Shared<Member>>,
     /// The messages on their way, in the order in which they were sent.
     pub network: VecDeque<Shared<Message>>,
     /// The two members between which they travel, once the first has arrived.
     pub link: Option<[MemberId; 2]>,
     /// The messages that may arrive at any later time.
     pub late: Vec<Shared<Message>>,
+    /// The forwarded renewals. Each may reach any member at any later time, and again.
+    pub renewals: Vec<Renewal>,
+    /// The last term in which a leader was elected. It is followed only while a renewal may begin.
+    pub last_led: Term,
     pub budget: Budget,
     pub committed: Shared<Committed>,
     pub violation: Option<Violation>,
@@ -75,31 +77,39 @@ impl PartialEq for World {
 impl World {
     /// A cluster in which member 1 leads, and all have applied its first entry.
     pub fn new(bounds: &Bounds) -> World {
-        let (voters, learners) = IDS.split_at(bounds.voters);
+        let ids: Vec<MemberId> = (1..=bounds.members).map(MemberId).collect();
+        let (voters, learners) = ids.split_at(bounds.voters);
         let configuration = ConfState { voters: voters.to_vec(), learners: learners.to_vec(), ..ConfState::default() };
+        let start = |id: &MemberId| Shared::new(Member::new(*id, configuration.clone(), bounds.has_pre_vote));
         let mut world = World {
-            members: IDS.map(|id| Shared::new(Member::new(id, configuration.clone(), bounds.has_pre_vote))),
+            members: ids.iter().map(start).collect(),
             network: VecDeque::new(),
             link: None,
             late: Vec::new(),
+            renewals: Vec::new(),
+            last_led: Term(0),
             budget: bounds.budget,
             committed: Shared::new(Committed::default()),
             violation: None,
         };
 
-        world.change(IDS[0], |member| member.raft.campaign()).expect("a campaign breaks no rule");
+        world.change(ids[0], |member| member.raft.campaign()).expect("a campaign breaks no rule");
         while let Some(message) = world.network.pop_front() {
-            if !(bounds.begins_in_doubt && message.to == IDS[1]) {
+            if !(bounds.begins_in_doubt && message.to == ids[1]) {
                 world.deliver(&message).expect("an election without faults breaks no rule");
             }
         }
         if bounds.begins_in_doubt {
-            world.change(IDS[1], |member| member.tear(0, true)).expect("a start breaks no rule");
+            world.change(ids[1], |member| member.tear(0, true)).expect("a start breaks no rule");
         }
         assert_eq!(world.committed.last_term(), FIRST_TERM);
 
         world.track_disks(bounds);
         world
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = MemberId> + use<> {
+        (1..=self.members.len() as u64).map(MemberId)
     }
 
     pub fn member(&self, id: MemberId) -> &Member {
@@ -127,7 +137,7 @@ impl World {
     /// Ends an exchange once its messages have arrived or are lost. A leader learns of the loss, as from its transport.
     pub fn end_exchange(&mut self) -> Result<(), Violation> {
         self.link = None;
-        for id in IDS {
+        for id in self.ids() {
             let raft = &self.member(id).raft;
             if !self.member(id).leads() {
                 continue;
@@ -180,6 +190,10 @@ impl World {
             self.committed = Shared::new(committed);
         }
 
+        if self.budget.renewals > 0 && member.leads() {
+            self.last_led = self.last_led.max(member.raft.term());
+        }
+
         self.members[id.0 as usize - 1] = Shared::new(member);
         self.check_leaders()
     }
@@ -191,6 +205,7 @@ impl World {
                 return Err(Violation::TwoLeaders);
             }
             self.committed.check_leader(leader)?;
+            self.renewals.iter().try_for_each(|renewal| renewal.check(leader))?;
         }
         Ok(())
     }

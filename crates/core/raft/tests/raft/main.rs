@@ -2,6 +2,7 @@
 
 mod change;
 mod cluster;
+mod confirmation;
 mod doubt;
 mod dropped;
 mod election;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use raft::MessageKind::*;
 use raft::*;
 
-fn answered(cluster: &Cluster, id: u64, context: &Bytes) -> Option<Index> {
+pub fn answered(cluster: &Cluster, id: u64, context: &Bytes) -> Option<Index> {
     let read = cluster.members[&id].reads.iter().find(|read| read.context == *context);
     read.map(|read| read.index)
 }
@@ -230,7 +230,7 @@ fn a_context_is_used_once() {
 
 #[test]
 fn forwarded_reads_use_etcds_format() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(5);
     cluster.elect(1);
     let context = cluster.read(2).unwrap();
     let request = cluster.network[0].clone();
@@ -240,8 +240,5 @@ fn forwarded_reads_use_etcds_format() {
     let beat = cluster.network[0].clone();
     assert_eq!((beat.kind, &beat.context[..]), (Heartbeat, &1u64.to_le_bytes()[..]));
     cluster.settle();
-    assert!(
-        cluster.transcript.last().unwrap().starts_with("1->2 ReadIndexResp")
-            || answered(&cluster, 2, &context).is_some()
-    );
+    assert!(answered(&cluster, 2, &context).is_some());
 }
