@@ -40,6 +40,7 @@ pub use entry::check_supported;
 pub use exits::Process;
 pub use outputs::{Apply, InvalidMessage, Outputs};
 pub use proposals::Proposal;
+pub use raft::Forwarder;
 pub use rejection::Rejection;
 pub use rollback::Rollback;
 pub use status::{DoubtTime, ReceivedTransfer, Stall, Status, Transfer, TransferReason};
@@ -73,8 +74,9 @@ pub enum Input {
     /// A linearizable read.
     Read(ReadId),
     /// A round that confirms this member as the leader, and is rejected as soon as it is not. It does not wait for
-    /// Store. Instead, Keeper is first notified of the committed changes of leases.
-    ConfirmLeader(ReadId),
+    /// Store. Instead, Keeper is first notified of the committed changes of leases. No heartbeat is needed if this member
+    /// and the follower that has forwarded the request are a quorum.
+    ConfirmLeader(ReadId, Option<Forwarder>),
     /// Log is durable up to this mark.
     Appended(AppendMark),
     /// The result of a fetch: its first entries, or none if they cannot be read.
@@ -280,7 +282,7 @@ impl Core {
                 }
             }
             Input::Read(id) => self.reads.push(id, self.ticks),
-            Input::ConfirmLeader(id) => self.reads.push_as_leader(id, self.ticks),
+            Input::ConfirmLeader(id, forwarder) => self.reads.push_as_leader(id, forwarder, self.ticks),
             Input::Appended(mark) => {
                 self.health.appended(mark);
                 self.raft.appended(mark);
@@ -376,6 +378,9 @@ impl Core {
             self.propose_waiting(outputs);
         }
         self.pacer.begin(self.now, self.raft.commit(), self.raft.last_index());
+
+        let before = outputs.reads.len();
+        self.reads.confirm_forwarded(&self.raft, &mut outputs.reads);
         self.reads.start(&mut self.raft, self.ticks);
 
         self.raft.take(&mut self.output);
@@ -392,7 +397,6 @@ impl Core {
             self.compaction.tick();
         }
 
-        let before = outputs.reads.len();
         for ready in reads.drain(..) {
             self.reads.confirmed(&ready.context, ready.index, &mut outputs.reads);
         }

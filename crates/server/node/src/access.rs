@@ -35,8 +35,8 @@ pub enum Credentials<'a> {
 pub enum Freshness {
     /// The request is served without a quorum. A refusal is confirmed by a read round if that is possible.
     Local,
-    /// The request is checked again when its entry is applied, or in the View that it reads. Only a refusal needs a
-    /// read round.
+    /// The request is checked again when its entry is applied, or in the View that it reads, or it has had its round
+    /// with another request. Only a refusal needs a read round.
     Rechecked,
     /// No later check would notice that this member lags. A read round comes first.
     Confirmed,

@@ -331,9 +331,9 @@ impl Handle {
     ///
     /// # Errors
     /// As [`Handle::linearizable`], and as soon as this member is not the leader.
-    pub(crate) async fn confirm_leader(&self) -> Result<(), Error> {
+    pub(crate) async fn confirm_leader(&self, forwarder: Option<member::core::Forwarder>) -> Result<(), Error> {
         // A stalled leader is about to be replaced. The caller retries.
-        if self.read_round(Round::AsLeader, Instant::now()).await? {
+        if self.read_round(Round::AsLeader(forwarder), Instant::now()).await? {
             Ok(())
         } else {
             Err(Unavailable::NotLeader.into())
@@ -349,8 +349,7 @@ impl Handle {
         let reads = &self.0.waiters.reads;
         let (group, new_id) = reads.join(round, || self.next_id());
         if let Some(id) = new_id
-            && self.0.inbox.request(if round == Round::AsLeader { Input::ConfirmLeader(id) } else { Input::Read(id) })
-                == Err(Full)
+            && self.0.inbox.request(round.input(id)) == Err(Full)
         {
             reads.seal();
             reads.answer(id, Err(Rejection::TooMany));

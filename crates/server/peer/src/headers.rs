@@ -1,8 +1,9 @@
 //! HTTP headers of requests and responses between members.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use member::core::Forwarder;
 use member::history::HistorySummary;
-use member::ids::MemberId;
+use member::ids::{MemberId, Term};
 use syntax::{Version, hex};
 
 use super::settings::Identity;
@@ -24,6 +25,19 @@ pub(super) const PROCESS_HEADER: &str = "x-quorate-process";
 /// The [`HistorySummary`] of the sender. It is in the requests that carry raft's messages or ask for the hash chain, in
 /// their responses, and in that with the member list.
 const SUMMARY_HEADER: &str = "x-quorate-history";
+
+/// In a forwarded renewal: the [`Forwarder`], as `id=term`. The id is hexadecimal. etcd ignores it.
+const FORWARDER_HEADER: &str = "x-quorate-forwarder";
+
+pub(super) fn set_forwarder(headers: &mut HeaderMap, Forwarder { id, term }: Forwarder) {
+    set(headers, FORWARDER_HEADER, &format!("{id:x}={term}"));
+}
+
+/// `None` if the header is missing or malformed. The renewal then takes a read round.
+pub(super) fn forwarder(headers: &HeaderMap) -> Option<Forwarder> {
+    let (id, term) = header(headers, FORWARDER_HEADER)?.split_once('=')?;
+    Some(Forwarder { id: MemberId(u64::from_str_radix(id, 16).ok()?), term: Term(term.parse().ok()?) })
+}
 
 pub(super) fn set_summary(headers: &mut HeaderMap, summary: &HistorySummary) {
     set(headers, SUMMARY_HEADER, &summary.to_string());
@@ -84,6 +98,21 @@ pub(super) fn set(headers: &mut HeaderMap, name: &'static str, value: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_whole_header_names_a_forwarder() {
+        let mut headers = HeaderMap::new();
+        assert_eq!(forwarder(&headers), None, "etcd sends none");
+
+        let sent = Forwarder { id: MemberId(0xfe12), term: Term(19) };
+        set_forwarder(&mut headers, sent);
+        assert_eq!((header(&headers, FORWARDER_HEADER), forwarder(&headers)), (Some("fe12=19"), Some(sent)));
+
+        for malformed in ["", "fe12", "fe12=", "=19", "x=19", "fe12=-1", "fe12=19=1"] {
+            set(&mut headers, FORWARDER_HEADER, malformed);
+            assert_eq!(forwarder(&headers), None, "{malformed}");
+        }
+    }
 
     #[test]
     fn only_quorate_without_the_header_lacks_authentication() {

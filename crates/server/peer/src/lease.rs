@@ -4,13 +4,14 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use member::core::Forwarder;
 use member::ids::MemberId;
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 
 use super::exchange::exchange;
-use super::headers::set;
+use super::headers::{set, set_forwarder};
 use super::local::RemainingLease;
 use super::remote::Remote;
 use super::transport::Transport;
@@ -40,10 +41,22 @@ pub enum ForwardError {
     Timeout,
 }
 
+/// A request to the leader.
+struct Post {
+    path: &'static str,
+    body: Bytes,
+    forwarder: Option<Forwarder>,
+}
+
 /// Renews a lease. Returns its TTL in seconds, or 0 if it does not exist.
-pub(super) async fn keep_alive(transport: &Transport, leader: MemberId, id: i64) -> Result<i64, ForwardError> {
-    let request = LeaseKeepAliveRequest { id };
-    let Some(body) = post(transport, leader, "/leases", request.encode_to_vec().into()).await? else { return Ok(0) };
+pub(super) async fn keep_alive(
+    transport: &Transport,
+    leader: MemberId,
+    id: i64,
+    forwarder: Option<Forwarder>,
+) -> Result<i64, ForwardError> {
+    let request = Post { path: "/leases", body: LeaseKeepAliveRequest { id }.encode_to_vec().into(), forwarder };
+    let Some(body) = post(transport, leader, request).await? else { return Ok(0) };
     let response = LeaseKeepAliveResponse::decode(body).map_err(|error| ForwardError::Unexpected(error.to_string()))?;
     if response.id != id {
         return Err(ForwardError::Unexpected(format!("renewed lease {:x} instead of {id:x}", response.id)));
@@ -59,8 +72,8 @@ pub(super) async fn time_to_live(
     keys: bool,
 ) -> Result<RemainingLease, ForwardError> {
     let query = LeaseTimeToLiveRequest { id, keys };
-    let request = LeaseInternalRequest { lease_time_to_live_request: Some(query) };
-    let Some(body) = post(transport, leader, "/leases/internal", request.encode_to_vec().into()).await? else {
+    let body = LeaseInternalRequest { lease_time_to_live_request: Some(query) }.encode_to_vec().into();
+    let Some(body) = post(transport, leader, Post { path: "/leases/internal", body, forwarder: None }).await? else {
         return Ok(RemainingLease { ttl: -1, ..RemainingLease::default() });
     };
     let response = net::blocking_if(body.len() > INLINE_BYTES_MAX, || LeaseInternalResponse::decode(body)).await;
@@ -73,10 +86,10 @@ pub(super) async fn time_to_live(
 }
 
 /// Sends one POST, on an idle connection if there is one. Returns `None` if the lease does not exist.
-async fn post(transport: &Transport, leader: MemberId, path: &str, body: Bytes) -> Result<Option<Bytes>, ForwardError> {
+async fn post(transport: &Transport, leader: MemberId, post: Post) -> Result<Option<Bytes>, ForwardError> {
     let remote = transport.member(leader).ok_or(ForwardError::NotPrimary)?;
     let timeout = transport.timeouts.dial + transport.timeouts.read;
-    let attempt = monitored(transport, &remote, attempt(transport, &remote, path, body));
+    let attempt = monitored(transport, &remote, attempt(transport, &remote, post));
     let (status, text) = tokio::time::timeout(timeout, attempt).await.map_err(|_| ForwardError::Timeout)??;
     match status {
         StatusCode::OK => Ok(Some(text)),
@@ -119,14 +132,16 @@ async fn monitored<T, E>(
 async fn attempt(
     transport: &Transport,
     remote: &Remote,
-    path: &str,
-    body: Bytes,
+    Post { path, body, forwarder }: Post,
 ) -> Result<(StatusCode, Bytes), ForwardError> {
     let url = remote.url().ok_or(ForwardError::NotPrimary)?;
     let build = || {
         let mut request = http_client::request(Method::POST, &url, path, http_client::full_body(body.clone()));
         set(request.headers_mut(), "content-type", "application/protobuf");
         set(request.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
+        if let Some(forwarder) = forwarder {
+            set_forwarder(request.headers_mut(), forwarder);
+        }
         request
     };
     // Another cluster at the leader's URL would report the lease as expired.

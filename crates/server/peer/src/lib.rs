@@ -391,8 +391,13 @@ impl Peers {
     }
 
     /// Renews a lease on the leader. Returns the TTL in seconds, or 0 if the lease does not exist.
-    pub async fn lease_keep_alive(&self, leader: MemberId, id: i64) -> Result<i64, ForwardError> {
-        lease::keep_alive(&self.transport, leader, id).await
+    pub async fn lease_keep_alive(
+        &self,
+        leader: MemberId,
+        id: i64,
+        forwarder: Option<member::core::Forwarder>,
+    ) -> Result<i64, ForwardError> {
+        lease::keep_alive(&self.transport, leader, id, forwarder).await
     }
 
     /// Fetches a lease's remaining time from the leader. The TTL is -1 if the lease does not exist.

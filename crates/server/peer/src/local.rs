@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::{fmt, io};
 
 use bytes::Bytes;
-use member::core::Process;
+use member::core::{Forwarder, Process};
 use member::history::HistorySummary;
 use member::ids::{Index, MemberId};
 use member::rejoin::{Refusal, Request};
@@ -89,7 +89,7 @@ pub trait Local: Send + Sync + 'static {
         None
     }
     /// Renews a lease on the leader. Returns the TTL in seconds.
-    fn keep_alive(&self, id: i64) -> BoxFuture<Result<i64, LeaseError>>;
+    fn keep_alive(&self, id: i64, forwarder: Option<Forwarder>) -> BoxFuture<Result<i64, LeaseError>>;
     /// Returns the remaining time of a lease on the leader.
     fn time_to_live(&self, id: i64, keys: bool) -> BoxFuture<Result<RemainingLease, LeaseError>>;
 }

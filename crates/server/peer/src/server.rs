@@ -422,11 +422,12 @@ async fn inspect(transport: &Transport, request: Request<Incoming>) -> Reply {
 }
 
 async fn leases(transport: &Transport, request: Request<Incoming>) -> Reply {
+    let forwarder = super::headers::forwarder(request.headers());
     let query: LeaseKeepAliveRequest = match read_message(transport, request).await {
         Ok(query) => query,
         Err(refusal) => return *refusal,
     };
-    match transport.local.keep_alive(query.id).await {
+    match transport.local.keep_alive(query.id, forwarder).await {
         Ok(ttl) => protobuf(LeaseKeepAliveResponse { header: None, id: query.id, ttl }.encode_to_vec()),
         Err(error) => lease_refusal(error),
     }

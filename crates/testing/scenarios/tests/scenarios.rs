@@ -48,6 +48,7 @@ tests! {
     fn a_deposed_leader_revokes_no_lease() => deposed_leader_and_leases, 2;
     fn a_renewal_is_never_confirmed_after_the_revocation() => renewal_near_expiry, 2;
     fn a_renewal_is_not_confirmed_by_a_read_round_from_before_a_pause() => renewal_after_pause, 2;
+    fn a_deposed_leader_promises_no_more_than_the_term_of_a_forwarded_renewal_proves() => forwarded_renewals, 2;
     // Uses enough seeds for the disk to stall at any point of an election timeout.
     fn renewed_leases_survive_a_stalled_leader_disk() => renewals_on_a_hung_disk, 24;
     fn leases_survive_repeated_leader_changes() => leases_across_leaders, 2;

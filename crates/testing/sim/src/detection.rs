@@ -20,7 +20,7 @@ pub enum Detector {
 }
 
 /// Each mutant, the run that must detect it, and the number of seeds that this may take.
-pub const ALL: [(Mutant, Detector, u64); 97] = [
+pub const ALL: [(Mutant, Detector, u64); 98] = [
     (Mutant::AcknowledgesBeforeWriting, Detector::World, 12),
     (Mutant::SkipsSync, Detector::World, 8),
     (Mutant::OmitsVotes, Detector::Scenario(scenario::power_loss_after_vote::run), 12),
@@ -77,6 +77,7 @@ pub const ALL: [(Mutant, Detector, u64); 97] = [
     (Mutant::CountsStaleHeartbeats, Detector::Scenario(scenario::late_heartbeat_responses::run), 24),
     (Mutant::RoundsDeadlineDown, Detector::Scenario(scenario::lease_deadline_rounding::run), 8),
     (Mutant::AcceptsOldReadRounds, Detector::Scenario(scenario::renewal_after_pause::run), 8),
+    (Mutant::TimesRenewalFromArrival, Detector::Scenario(scenario::forwarded_renewals::run), 4),
     (Mutant::ReportsExpiryAtOnce, Detector::Scenario(scenario::expiry_after_fast_election::run), 8),
     (Mutant::RenewalWaitsForDisk, Detector::Scenario(scenario::renewals_on_a_hung_disk::run), 8),
     (Mutant::IgnoresFilters, Detector::Scenario(scenario::watches_of_every_kind::run), 8),

@@ -451,9 +451,9 @@ impl Member {
     }
 
     /// Starts a read round for a renewal.
-    pub fn confirm_leadership(&mut self, id: u64) {
+    pub fn confirm_leadership(&mut self, id: u64, forwarder: Option<raft::Forwarder>) {
         let waits_on = self.has_mutant(Mutant::RenewalWaitsForDisk);
-        self.core.step(if waits_on { Input::Read(id) } else { Input::ConfirmLeader(id) });
+        self.core.step(if waits_on { Input::Read(id) } else { Input::ConfirmLeader(id, forwarder) });
     }
 
     /// Proposes a request.

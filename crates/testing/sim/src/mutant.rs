@@ -119,6 +119,8 @@ pub enum Mutant {
     RoundsDeadlineDown,
     /// A renewal is confirmed regardless of the age of its read round.
     AcceptsOldReadRounds,
+    /// The age of a forwarded renewal counts from its arrival at the leader.
+    TimesRenewalFromArrival,
     /// A lease is reported as expired without a second read round.
     ReportsExpiryAtOnce,
     /// A renewal waits until all committed entries are applied.

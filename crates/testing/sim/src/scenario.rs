@@ -23,6 +23,7 @@ pub mod expiry_after_fast_election;
 pub mod follower_lost_in_catch_up;
 pub mod forced_new_cluster;
 pub mod forgotten_vote;
+pub mod forwarded_renewals;
 pub mod full_disk;
 pub mod healthy_under_load;
 pub mod interrupted_compaction;
@@ -99,13 +100,13 @@ macro_rules! named {
 }
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 74] = named! {
+pub const ALL: [(&str, Scenario); 75] = named! {
     alarm_for_member_zero, alarm_twice, all_damaged, all_killed, applied_index_mismatch, backlog_on_slow_link,
     behind_on_slow_link, broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk,
     damaged_last_write, damaged_logs, degraded_minority, deletion_near_compaction,
     deposed_leader_and_leases, duplicate_events,
-    expiry_after_fast_election, follower_lost_in_catch_up, forced_new_cluster, forgotten_vote, full_disk,
-    healthy_under_load,
+    expiry_after_fast_election, follower_lost_in_catch_up, forced_new_cluster, forgotten_vote, forwarded_renewals,
+    full_disk, healthy_under_load,
     interrupted_compaction, interrupted_rejoin, interrupted_snapshot, interrupted_sweep, late_heartbeat_responses,
     leader_lost_in_catch_up, learner_on_slow_link, lease_deadline_rounding, leases_across_leaders, lost_blocks,
     majority_lost, member_replaced, negative_lease_ids, power_loss_after_alarm, power_loss_after_release,

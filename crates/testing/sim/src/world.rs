@@ -372,6 +372,7 @@ impl World {
             Event::SnapshotSent(slot, incarnation, to, arrived) => self.snapshot_sent(slot, incarnation, to, arrived),
             Event::Restart(slot) => self.restart(slot),
             Event::Request(client) => self.ask(client),
+            Event::Renewal(slot, client, number, forwarder) => self.receive_renewal(slot, client, number, forwarder),
             Event::Timeout(client, number) => self.time_out(client, number),
             Event::Connect(watcher) => self.connect(watcher),
             Event::PollWatches(watcher) => self.poll_watches(watcher),

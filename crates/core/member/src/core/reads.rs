@@ -1,4 +1,4 @@
-//! Linearizable reads: many reads share one round of heartbeats (Raft's ReadIndex).
+//! Linearizable reads: many reads share one round (Raft's ReadIndex).
 //!
 //! A round's number is never reused: not by a retry, after a restart or by another member. A delayed response can
 //! therefore only confirm reads that arrived before its round began (etcd #20418). It does confirm those, because on a
@@ -7,7 +7,7 @@
 use super::Rejection;
 use crate::ids::{IdGenerator, Index, MemberId, ReadId};
 use bytes::Bytes;
-use raft::Raft;
+use raft::{Forwarder, Raft};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of concurrent rounds, without the overdue ones.
@@ -21,6 +21,8 @@ struct Waiting {
     since: u64,
     /// The read only confirms that this member is the leader.
     as_leader: bool,
+    /// The follower through which such a read has come.
+    forwarder: Option<Forwarder>,
 }
 
 #[derive(Debug)]
@@ -62,13 +64,19 @@ impl Reads {
     }
 
     pub fn push(&mut self, id: ReadId, now_ticks: u64) {
-        self.waiting.push(Waiting { id, since: now_ticks, as_leader: false });
+        self.waiting.push(Waiting { id, since: now_ticks, as_leader: false, forwarder: None });
     }
 
     /// Queues a read that needs this member to be the leader.
-    pub fn push_as_leader(&mut self, id: ReadId, now_ticks: u64) {
-        self.waiting.push(Waiting { id, since: now_ticks, as_leader: true });
+    pub fn push_as_leader(&mut self, id: ReadId, forwarder: Option<Forwarder>, now_ticks: u64) {
+        self.waiting.push(Waiting { id, since: now_ticks, as_leader: true, forwarder });
         self.any_as_leader = true;
+    }
+
+    /// Moves the queued reads that need no round to `ready`.
+    pub fn confirm_forwarded(&mut self, raft: &Raft, ready: &mut Vec<ReadId>) {
+        let is_confirmed = |read: &mut Waiting| read.forwarder.is_some_and(|it| raft.is_confirmed_by(it));
+        ready.extend(self.waiting.extract_if(.., is_confirmed).map(|read| read.id));
     }
 
     /// Rejects the reads that need this member to be the leader, so that their clients retry at the new one.

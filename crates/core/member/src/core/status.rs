@@ -2,7 +2,7 @@
 
 use crate::ids::{Index, MemberId, Term};
 use crate::keeper::Millis;
-use raft::Role;
+use raft::{Forwarder, Role};
 use std::fmt;
 
 /// A copy of Core's state for other components.
@@ -80,6 +80,14 @@ impl Status {
     /// The current term, if this member is the leader. The lease driver must be notified when this changes.
     pub fn leader_term(&self) -> Option<Term> {
         (self.role == Role::Leader).then_some(self.term)
+    }
+
+    /// What this member sends with a request that it forwards to `leader`, if it still follows that one.
+    ///
+    /// The status must have been read after the request's arrival. A runtime publishes each status before it dispatches
+    /// the outputs of the same round, so no vote or acknowledgement of a later term has left the member by then.
+    pub fn forwarder_to(&self, leader: MemberId) -> Option<Forwarder> {
+        (self.leader == leader).then_some(Forwarder { id: self.id, term: self.term })
     }
 }
 

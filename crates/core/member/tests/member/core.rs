@@ -469,15 +469,6 @@ fn a_late_response_to_an_earlier_round_confirms_no_later_read() {
         cluster.at(1).step(Input::Message(message));
     }
     cluster.cut.push((1, 2));
-    let beats: Vec<raft::Message> =
-        std::mem::take(&mut cluster.at(1).sent).into_iter().filter(|message| message.to == MemberId(3)).collect();
-    for message in beats {
-        cluster.at(3).step(Input::Message(message));
-    }
-    let replies = std::mem::take(&mut cluster.at(3).sent);
-    for message in replies {
-        cluster.at(1).step(Input::Message(message));
-    }
     let is_answer = |message: &raft::Message| message.kind == MessageKind::ReadIndexResp;
     let late: Vec<raft::Message> = cluster.at(1).sent.iter().filter(|message| is_answer(message)).cloned().collect();
     assert_eq!(late.len(), 1);

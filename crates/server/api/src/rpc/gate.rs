@@ -381,4 +381,23 @@ impl<'a, M> Unchecked<'a, M> {
         let permit = self.gate.admit(&(self.rule)(&self.request)).await?;
         Ok((permit, self.request))
     }
+
+    /// Checks requests that have all arrived, up to the first that is refused. Returns those before it, and the refusal.
+    ///
+    /// The read round of the first begins after the arrival of the others, so they need none of their own.
+    pub(super) async fn check_batch(requests: Vec<Self>) -> (Vec<M>, Result<(), Error>) {
+        let mut allowed = Vec::with_capacity(requests.len());
+        for Unchecked { gate, rule, request } in requests {
+            let mut need = rule(&request);
+            if need.freshness == Freshness::Prompt && !allowed.is_empty() {
+                need.freshness = Freshness::Rechecked;
+            }
+
+            if let Err(error) = gate.admit(&need).await {
+                return (allowed, Err(error));
+            }
+            allowed.push(request);
+        }
+        (allowed, Ok(()))
+    }
 }

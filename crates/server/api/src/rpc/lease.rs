@@ -100,16 +100,8 @@ async fn renew(
     flow: &Flow,
     requests: Vec<Unchecked<'_, LeaseKeepAliveRequest>>,
 ) -> (Vec<Bytes>, Result<(), Error>) {
-    let (mut ids, mut outcome) = (Vec::with_capacity(requests.len()), Ok(()));
-    for request in requests {
-        match request.check().await {
-            Ok((_, request)) => ids.push(request.id),
-            Err(error) => {
-                outcome = Err(error);
-                break;
-            }
-        }
-    }
+    let (allowed, outcome) = Unchecked::check_batch(requests).await;
+    let ids: Vec<i64> = allowed.into_iter().map(|request| request.id).collect();
     if ids.is_empty() {
         return (Vec::new(), outcome);
     }

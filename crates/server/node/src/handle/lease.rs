@@ -5,6 +5,7 @@ use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
 use fair::Flow;
 use futures_util::future::try_join_all;
+use member::core::Forwarder;
 use member::ids::MemberId;
 use member::keeper::clock::reported_ttl;
 use member::keeper::{Millis, NotLeading, Remaining};
@@ -41,7 +42,7 @@ impl Handle {
         loop {
             let leader = self.status().leader;
             if leader == self.0.settings.member_id {
-                match self.keep_alive_as_leader(ids).await {
+                match self.keep_alive_as_leader(ids, None).await {
                     Err(Error::Unavailable(Unavailable::NotLeader)) => {}
                     renewed => return renewed,
                 }
@@ -49,7 +50,12 @@ impl Handle {
                 // Renewals do not wait behind requests for the remaining time.
                 let flow = &flow.in_group("renewals");
                 let renew = |id: i64| async move {
-                    let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
+                    let renewal = async {
+                        // The age of the leader's proof counts from before this member reads its term.
+                        let sent = Instant::now();
+                        let forwarder = self.status().forwarder_to(leader);
+                        (sent, self.0.peers.lease_keep_alive(leader, id, forwarder).await)
+                    };
                     let renewed = self.forward(flow, leader, deadline, renewal).await;
                     renewed.and_then(|(sent, ttl)| Some((sent, ttl.ok()?))).ok_or(())
                 };
@@ -63,16 +69,21 @@ impl Handle {
         }
     }
 
-    /// Renews leases as the leader. Also serves renewals that followers forward.
+    /// Renews leases as the leader. Also serves renewals that followers forward. A `forwarder` can take the place of the
+    /// first round only, because its term is from before this call.
     ///
     /// # Errors
     /// If this member is not the leader.
-    pub(crate) async fn keep_alive_as_leader(&self, ids: &[i64]) -> Result<Vec<i64>, Error> {
+    pub(crate) async fn keep_alive_as_leader(
+        &self,
+        ids: &[i64],
+        mut forwarder: Option<Forwarder>,
+    ) -> Result<Vec<i64>, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let (started, term) = (Instant::now(), self.status().term);
             // The round is shared with concurrent reads. Keeper then knows which leases have committed changes.
-            self.confirm_leader().await?;
+            self.confirm_leader(forwarder.take()).await?;
             let (reply, receiver) = oneshot::channel();
             self.send_to_keeper(KeeperInput::KeepAlive(ids.to_vec(), reply))?;
             let renewed = tokio::time::timeout_at(deadline.into(), receiver).await;
@@ -81,7 +92,7 @@ impl Handle {
             let renewed = renewed.map_err(|NotLeading| Unavailable::NotLeader)?;
             if renewed.contains(&None) {
                 // Another leader may have been elected since the round, and may have renewed the lease.
-                self.confirm_leader().await?;
+                self.confirm_leader(None).await?;
             }
             if self.status().term == term
                 && let Some(ttls) = self.reported(ids, renewed.into_iter().map(|ttl| (started, ttl.unwrap_or(0))))

@@ -184,6 +184,7 @@ impl Consumer for Driver {
 
         core.take(outputs);
         self.downstream.deferred_commits.set_pending(core.has_unsent_commits());
+        // The status comes first, see `Status::forwarder_to`.
         self.publish_status();
         self.dispatch_outputs()
     }

@@ -5,7 +5,7 @@
 
 use foldhash::HashMap;
 use locks::{Mutex, MutexGuard};
-use member::core::Rejection;
+use member::core::{Forwarder, Input, Rejection};
 use member::ids::ReadId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,8 +75,27 @@ pub struct ReadGroups(Mutex<State>);
 pub enum Round {
     /// That this member has applied all that was committed.
     Read,
-    /// Also that it leads.
-    AsLeader,
+    /// That it leads. A follower that has forwarded the request counts towards the quorum.
+    AsLeader(Option<Forwarder>),
+}
+
+impl Round {
+    /// The input of Core for the group with this id.
+    pub fn input(self, id: ReadId) -> Input {
+        match self {
+            Round::Read => Input::Read(id),
+            Round::AsLeader(forwarder) => Input::ConfirmLeader(id, forwarder),
+        }
+    }
+
+    /// The position of its open group. A forwarder's term holds only for its own request, so no other may join that.
+    fn shared_position(self) -> Option<usize> {
+        match self {
+            Round::Read => Some(0),
+            Round::AsLeader(None) => Some(1),
+            Round::AsLeader(Some(_)) => None,
+        }
+    }
 }
 
 impl ReadGroups {
@@ -84,11 +103,15 @@ impl ReadGroups {
     /// submit to Core.
     pub fn join(&self, round: Round, next_id: impl FnOnce() -> ReadId) -> (Arc<Group>, Option<ReadId>) {
         let mut state = self.lock();
-        if let Some(group) = &state.open[round as usize] {
-            return (group.clone(), None);
+        let position = round.shared_position();
+        if let Some(group) = position.and_then(|position| state.open[position].clone()) {
+            return (group, None);
         }
+
         let (group, id) = (Arc::<Group>::default(), next_id());
-        state.open[round as usize] = Some(group.clone());
+        if let Some(position) = position {
+            state.open[position] = Some(group.clone());
+        }
         state.waiting.insert(id, group.clone());
         (group, Some(id))
     }
@@ -127,7 +150,7 @@ mod tests {
     fn a_read_never_joins_a_sealed_group_or_one_of_the_other_kind() {
         let groups = ReadGroups::default();
         let joined =
-            [groups.join(Round::Read, || 1), groups.join(Round::Read, || 2), groups.join(Round::AsLeader, || 3)];
+            [groups.join(Round::Read, || 1), groups.join(Round::Read, || 2), groups.join(Round::AsLeader(None), || 3)];
         groups.seal();
         let (later, id) = groups.join(Round::Read, || 4);
         assert_eq!((joined.each_ref().map(|(_, id)| *id), id), ([Some(1), None, Some(3)], Some(4)));
@@ -140,6 +163,16 @@ mod tests {
         assert_eq!(later.result.get(), None);
         groups.clear();
         assert_eq!(later.result.get(), Some(&None));
+    }
+
+    #[test]
+    fn a_forwarded_request_shares_no_group() {
+        let groups = ReadGroups::default();
+        let forwarded = Round::AsLeader(Some(Forwarder { id: member::ids::MemberId(2), term: member::ids::Term(3) }));
+        let own = Round::AsLeader(None);
+
+        let ids = [(forwarded, 1), (own, 2), (forwarded, 3), (own, 4)].map(|(round, id)| groups.join(round, || id).1);
+        assert_eq!(ids, [Some(1), Some(2), Some(3), None]);
     }
 
     #[tokio::test(start_paused = true)]

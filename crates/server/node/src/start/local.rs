@@ -224,11 +224,11 @@ impl Local for LocalMember {
         Some(self.view.load().chain().encode())
     }
 
-    fn keep_alive(&self, id: i64) -> BoxFuture<Result<i64, LeaseError>> {
+    fn keep_alive(&self, id: i64, forwarder: Option<member::core::Forwarder>) -> BoxFuture<Result<i64, LeaseError>> {
         let handle = self.handle.clone();
         Box::pin(async move {
             let handle = handle.upgrade().map_err(|error| LeaseError::Other(error.to_string()))?;
-            match handle.keep_alive_as_leader(&[id]).await.map(|ttls| ttls[0]) {
+            match handle.keep_alive_as_leader(&[id], forwarder).await.map(|ttls| ttls[0]) {
                 Ok(0) => Err(LeaseError::NotFound),
                 Ok(ttl) => Ok(ttl),
                 Err(error) => Err(lease_error(&error)),

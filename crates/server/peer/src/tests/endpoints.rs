@@ -78,12 +78,14 @@ async fn lease_requests_are_forwarded_to_the_leader() {
     let (one, two) = (node(1).await, node(2).await);
     one.set_peers(&[&two]);
     for _ in 0..3 {
-        assert_eq!(one.peers.lease_keep_alive(MemberId(2), 1).await.unwrap(), 60);
+        assert_eq!(one.peers.lease_keep_alive(MemberId(2), 1, None).await.unwrap(), 60);
     }
-    assert_eq!(one.peers.lease_keep_alive(MemberId(2), 99).await.unwrap(), 0, "no such lease");
-    assert!(matches!(one.peers.lease_keep_alive(MemberId(2), 2).await, Err(ForwardError::ApplyTimeout)));
-    assert!(matches!(one.peers.lease_keep_alive(MemberId(2), 3).await, Err(ForwardError::NotPrimary)));
-    assert!(matches!(one.peers.lease_keep_alive(MemberId(7), 1).await, Err(ForwardError::NotPrimary)));
+    let forwarder = raft::Forwarder { id: MemberId(1), term: raft::Term(7) };
+    assert_eq!(one.peers.lease_keep_alive(MemberId(2), 1, Some(forwarder)).await.unwrap(), 67);
+    assert_eq!(one.peers.lease_keep_alive(MemberId(2), 99, None).await.unwrap(), 0, "no such lease");
+    assert!(matches!(one.peers.lease_keep_alive(MemberId(2), 2, None).await, Err(ForwardError::ApplyTimeout)));
+    assert!(matches!(one.peers.lease_keep_alive(MemberId(2), 3, None).await, Err(ForwardError::NotPrimary)));
+    assert!(matches!(one.peers.lease_keep_alive(MemberId(7), 1, None).await, Err(ForwardError::NotPrimary)));
     let left = one.peers.lease_time_to_live(MemberId(2), 1, true).await.unwrap();
     assert_eq!(left, RemainingLease { ttl: 59, granted_ttl: 60, keys: vec![Bytes::from_static(b"k")] });
     assert_eq!(one.peers.lease_time_to_live(MemberId(2), 99, false).await.unwrap().ttl, -1);

@@ -203,9 +203,10 @@ impl Local for Recorder {
             _ => Err(PromoteError::NotFound),
         }))
     }
-    fn keep_alive(&self, id: i64) -> BoxFuture<Result<i64, LeaseError>> {
+    fn keep_alive(&self, id: i64, forwarder: Option<member::core::Forwarder>) -> BoxFuture<Result<i64, LeaseError>> {
         Box::pin(std::future::ready(match id {
-            1 => Ok(60),
+            // The TTL shows the forwarder's term.
+            1 => Ok(60 + forwarder.map_or(0, |it| it.term.0 as i64)),
             2 => Err(LeaseError::ApplyTimeout),
             3 => Err(LeaseError::NotPrimary),
             _ => Err(LeaseError::NotFound),

@@ -53,7 +53,7 @@ pub async fn exchange(request: PeerRequest, bytes: &[u8]) {
     let peers = stub::peers(&stub, Some(&url), request.is_repeated().then_some(REPEAT_INTERVAL));
     let client = async {
         match request {
-            PeerRequest::KeepAlive => drop(peers.lease_keep_alive(OTHERS[0], 7).await),
+            PeerRequest::KeepAlive => drop(peers.lease_keep_alive(OTHERS[0], 7, None).await),
             PeerRequest::TimeToLive => drop(peers.lease_time_to_live(OTHERS[0], 7, true).await),
             PeerRequest::Chain => {
                 let reports = peers.chains(TIMEOUT).await;

@@ -174,7 +174,7 @@ impl Local for StubLocal {
         Some(b"a chain".to_vec())
     }
 
-    fn keep_alive(&self, id: i64) -> BoxFuture<Result<i64, LeaseError>> {
+    fn keep_alive(&self, id: i64, _: Option<member::core::Forwarder>) -> BoxFuture<Result<i64, LeaseError>> {
         let responses = [Ok(60), Err(LeaseError::NotFound), Err(LeaseError::ApplyTimeout), Err(LeaseError::NotPrimary)];
         Box::pin(std::future::ready(responses[(id & 3) as usize].clone()))
     }

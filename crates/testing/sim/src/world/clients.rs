@@ -77,12 +77,16 @@ impl World {
             }
             Request::KeepAlive(lease) => {
                 if !member.leads() {
-                    self.record.counts.answered += 1;
-                    return self.at(again, Event::Request(client));
+                    let open = InFlight { number, id, caller, write, known_before, read: None, renewal };
+                    if !self.forward_renewal(slot, client, open, lease) {
+                        self.record.counts.answered += 1;
+                        self.at(again, Event::Request(client));
+                    }
+                    return;
                 }
                 // A read round confirms that this member is still the leader.
                 if !imitates_etcd {
-                    member.confirm_leadership(id);
+                    member.confirm_leadership(id, None);
                 }
                 let had_ended = self.record.ended.contains(&lease);
                 renewal = Some(Renewing { lease, had_ended, asked: (self.now, monotonic), expired: None });

@@ -4,7 +4,7 @@ use super::repair_state::Call;
 use crate::ledger::FaultId;
 use crate::member::Image;
 use member::ids::MemberId;
-use raft::Message;
+use raft::{Forwarder, Message};
 use std::rc::Rc;
 
 /// A scheduled event. Events for a process start with its slot and incarnation.
@@ -29,6 +29,8 @@ pub(super) enum Event {
     SnapshotSent(usize, u32, MemberId, Option<Rc<Image>>),
     Restart(usize),
     Request(usize),
+    /// The renewal of a client, with the number of its request, arrives from a follower.
+    Renewal(usize, usize, u64, Option<Forwarder>),
     Timeout(usize, u64),
     Connect(usize),
     /// A client requests progress or recreates a watch.
@@ -70,6 +72,7 @@ impl Event {
             | Event::Fetch(slot, ..)
             | Event::Deliver(slot, ..)
             | Event::SnapshotSent(slot, ..)
+            | Event::Renewal(slot, ..)
             | Event::Rejoin(slot, _)
             | Event::Decide(slot, _)
             | Event::Join(slot, ..)

@@ -1,13 +1,14 @@
-//! Submits the proposals of the lease drivers and completes renewals.
+//! Submits the proposals of the lease drivers, and forwards and completes renewals.
 
-use super::World;
-use super::client_state::Expiry;
+use super::client_state::{Expiry, InFlight, Renewing};
+use super::{Event, World};
 use crate::check;
 use crate::faults::TICK_MAX;
 use crate::mutant::Mutant;
 use crate::time::{ELECTION_TICKS, ELECTION_TIMEOUT, Micros};
 use member::keeper::clock::reported_ttl;
 use member::keeper::driver::Proposed;
+use raft::Forwarder;
 
 /// An election timeout on the slowest clock. A reported TTL must hold from this long before the response.
 const READ_ROUND_AGE_MAX: Micros = ELECTION_TICKS as Micros * TICK_MAX;
@@ -30,6 +31,42 @@ impl World {
             member.leases.proposed(id, what, monotonic);
             member.propose(id, request, only_in);
         }
+    }
+
+    /// Sends a client's renewal from a follower to its leader. Returns false if it fails at once.
+    ///
+    /// The leader's clock stands in for the follower's, which times the renewal from here on.
+    pub(super) fn forward_renewal(&mut self, follower: usize, client: usize, open: InFlight, lease: i64) -> bool {
+        let status = self.slots[follower].alive.as_ref().expect("the member is running").core.status();
+        let Some(leader) = self.slots.iter().position(|slot| slot.id == status.leader && !slot.imitates_etcd) else {
+            return false;
+        };
+        let arrivals = self.net.arrivals(&mut self.rngs.load, &mut self.ledger, self.now, follower, leader);
+        let Some(delay) = arrivals.into_iter().max() else { return false };
+
+        let forwarder = if self.slots[follower].imitates_etcd { None } else { status.forwarder_to(status.leader) };
+        self.at(self.now + delay, Event::Renewal(leader, client, open.number, forwarder));
+        self.at(self.now + self.client_timeout, Event::Timeout(client, open.number));
+
+        let asked = (self.now, self.slots[leader].monotonic(self.now));
+        let renewal = Renewing { lease, had_ended: self.record.ended.contains(&lease), asked, expired: None };
+        self.clients[client].open = Some(InFlight { renewal: Some(renewal), ..open });
+        true
+    }
+
+    /// Handles a forwarded renewal, unless its client has given up.
+    pub(super) fn receive_renewal(&mut self, slot: usize, client: usize, number: u64, forwarder: Option<Forwarder>) {
+        let arrival = (self.now, self.slots[slot].monotonic(self.now));
+        let Some(open) = self.clients[client].open.as_mut().filter(|open| open.number == number) else { return };
+        let Some(member) = self.slots[slot].alive.as_mut() else { return self.time_out(client, number) };
+        if member.has_mutant(Mutant::TimesRenewalFromArrival) {
+            open.renewal.iter_mut().for_each(|renewal| renewal.asked = arrival);
+        }
+
+        open.id = member.ids.next_id();
+        self.pending.insert((slot, open.id), client);
+        member.confirm_leadership(open.id, forwarder);
+        self.dispatch(slot);
     }
 
     /// Renews a lease on a member that has confirmed its leadership.
@@ -67,7 +104,7 @@ impl World {
             }
             if is_old || (is_unconfirmed && !reports_at_once) {
                 let member = self.slots[slot].alive.as_mut().expect("the member is running");
-                member.confirm_leadership(request);
+                member.confirm_leadership(request, None);
                 continue;
             }
             let Some(open) = self.close(slot, request) else { continue };

@@ -16,13 +16,13 @@ fn transfer(cluster: &mut Cluster) -> Option<(u64, TransferReason)> {
 #[test]
 fn a_leader_is_confirmed_without_its_disk_and_reports_committed_changes_of_leases() {
     let mut cluster = Cluster::with_leader(3);
-    cluster.at(2).step(Input::ConfirmLeader(1));
+    cluster.at(2).step(Input::ConfirmLeader(1, None));
     assert_eq!(cluster.at(2).failed_reads, [(1, Rejection::NotLeader)], "a follower does not ask the leader");
     cluster.at(1).hold_log = true;
     let revoke = InternalRaftRequest { lease_revoke: Some(LeaseRevokeRequest { id: 7 }), ..Default::default() };
     cluster.at(1).step(Input::Propose(Proposal::new(1, revoke, None)));
     cluster.deliver();
-    cluster.at(1).step(Input::ConfirmLeader(2));
+    cluster.at(1).step(Input::ConfirmLeader(2, None));
     cluster.at(1).read(3);
     cluster.deliver();
     assert_eq!(cluster.at(1).reads, [2], "any other read waits for its index");
@@ -37,10 +37,46 @@ fn a_leader_is_confirmed_without_its_disk_and_reports_committed_changes_of_lease
 }
 
 #[test]
+fn a_forwarded_renewal_needs_no_round_among_three_voters_and_keeper_knows_the_committed_changes() {
+    for (voters, is_quorum) in [(3, true), (5, false)] {
+        let mut cluster = Cluster::with_leader(voters);
+        cluster.at(1).hold_log = true;
+        let revoke = InternalRaftRequest { lease_revoke: Some(LeaseRevokeRequest { id: 7 }), ..Default::default() };
+        cluster.at(1).step(Input::Propose(Proposal::new(1, revoke, None)));
+        cluster.deliver();
+
+        let forwarder = cluster.at(2).core.status().forwarder_to(MemberId(1));
+        cluster.at(1).step(Input::ConfirmLeader(2, forwarder));
+        assert_eq!((cluster.at(1).reads == [2], cluster.at(1).sent.is_empty()), (is_quorum, is_quorum));
+
+        cluster.deliver();
+        assert_eq!(cluster.at(1).reads, [2]);
+        assert_eq!(cluster.at(1).notices[1..], [Notice::Committed(Index(2), store::ChangedLeases::Altered(vec![7]))]);
+    }
+}
+
+#[test]
+fn a_forwarder_confirms_only_its_own_renewal_and_only_at_the_leader_of_its_term() {
+    let mut cluster = Cluster::with_leader(3);
+    let forwarder = cluster.at(2).core.status().forwarder_to(MemberId(1)).unwrap();
+    assert_eq!(cluster.at(2).core.status().forwarder_to(MemberId(3)), None);
+    cluster.at(3).step(Input::ConfirmLeader(1, Some(forwarder)));
+    assert_eq!(cluster.at(3).failed_reads, [(1, Rejection::NotLeader)]);
+
+    cluster.isolate(1);
+    let later = raft::Forwarder { term: forwarder.term.next(), ..forwarder };
+    for (id, forwarder) in [(2, None), (3, Some(later)), (4, Some(forwarder))] {
+        cluster.at(1).core.step(Input::ConfirmLeader(id, forwarder));
+    }
+    cluster.at(1).settle();
+    assert_eq!(cluster.at(1).reads, [4]);
+}
+
+#[test]
 fn a_leader_without_a_quorum_stops_lease_time_and_rejects_its_rounds_when_it_steps_down() {
     let mut cluster = Cluster::with_leader(3);
     cluster.isolate(1);
-    cluster.at(1).step(Input::ConfirmLeader(1));
+    cluster.at(1).step(Input::ConfirmLeader(1, None));
     cluster.ticks(4);
     assert_eq!(cluster.at(1).notices[1..], [Notice::Pace(Pace::Stopped)]);
     cluster.ticks(20);

@@ -9,5 +9,6 @@ mod locks_compared;
 mod migration;
 mod mixed;
 mod old_release;
+mod round_trips;
 mod since_3_5;
 mod v2;
