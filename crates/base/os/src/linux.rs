@@ -25,6 +25,11 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 
+/// The types of file systems, from linux/magic.h.
+const EXT4: u32 = 0xef53;
+const XFS: u32 = 0x5846_5342;
+const BTRFS: u32 = 0x9123_683e;
+
 /// Reserves disk space for a file that grows from `present` to `len` bytes.
 pub fn allocate(file: &File, present: u64, len: u64) -> io::Result<()> {
     Ok(fallocate(file, FallocateFlags::empty(), present, len - present)?)
@@ -80,8 +85,16 @@ pub fn prefetch(file: &File, offset: u64, len: NonZeroU64) {
 
 /// Whether the file is on ext4, XFS or Btrfs. Other file systems can have readers that [`is_open_elsewhere`] does not see.
 pub fn is_on_local_disk(file: &File) -> bool {
-    const TYPES: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
-    rustix::fs::fstatfs(file).is_ok_and(|found| TYPES.contains(&(found.f_type as u32)))
+    matches!(file_system(file), Some(EXT4 | XFS | BTRFS))
+}
+
+/// Whether the file is on ext4 or XFS, where a second write to a block needs no new space and no change of metadata.
+pub fn overwrites_in_place(file: &File) -> bool {
+    matches!(file_system(file), Some(EXT4 | XFS))
+}
+
+fn file_system(file: &File) -> Option<u32> {
+    rustix::fs::fstatfs(file).ok().map(|found| found.f_type as u32)
 }
 
 /// Whether any process has opened or mapped the file, apart from this descriptor and its duplicates. Fails if the file

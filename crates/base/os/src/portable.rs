@@ -39,6 +39,10 @@ pub fn is_on_local_disk(_file: &File) -> bool {
     false
 }
 
+pub fn overwrites_in_place(_file: &File) -> bool {
+    false
+}
+
 pub fn is_open_elsewhere(_file: &File) -> io::Result<bool> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -27,6 +27,7 @@ pub use segment::{
 };
 pub use sim::{SimDisk, SimFaults, SimStats};
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -52,6 +53,16 @@ pub enum OpenMode {
     ReadWrite,
     /// A file that must not exist yet (`AlreadyExists` otherwise), for reading and writing, empty.
     Create,
+}
+
+/// What [`DiskFile::allocate`] has added to a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Allocation {
+    /// Reserved blocks that are overwritten in place. The sync after the first write to each also commits the file
+    /// system's journal, which [`DiskFile::fill`] can do for many at once.
+    Fillable,
+    /// Nothing, a hole, or blocks whose filling would save nothing or use up their reservation.
+    Other,
 }
 
 /// A directory tree. Paths are relative to its root, `/`-separated, without `.`, `..` or empty parts ("wal/0000.seg");
@@ -150,8 +161,13 @@ pub trait DiskFile: fmt::Debug + Send + Sync + 'static {
 
     /// Preallocates the file to `len` bytes, so that later syncs need not update its length. The new part reads as
     /// zeros. This is only an optimization; an error loses no data.
-    fn allocate(&self, _len: u64) -> io::Result<()> {
-        Ok(())
+    fn allocate(&self, _len: u64) -> io::Result<Allocation> {
+        Ok(Allocation::Other)
+    }
+
+    /// Writes zeros over preallocated bytes that have never been written. Durable after `sync`.
+    fn fill(&self, range: Range<u64>) -> io::Result<()> {
+        self.write_at(range.start, &[&vec![0; (range.end - range.start) as usize]])
     }
 
     /// Truncates or zero-extends the file to `len` bytes. Durable after `sync`.

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::fs::{AtFlags, OFlags};
 
 use crate::error_path::named;
-use crate::{Disk, DiskFile, OpenMode, Root, check_path, parent};
+use crate::{Allocation, Disk, DiskFile, OpenMode, Root, check_path, parent};
 use background::Background;
 use changes::{KnownFiles, Sampled, directory_change};
 use directory::{At, not_synced};
@@ -501,18 +502,35 @@ impl DiskFile for OsFile {
         synced.map_err(|error| self.with_path(error))
     }
 
-    fn allocate(&self, len: u64) -> io::Result<()> {
+    fn allocate(&self, len: u64) -> io::Result<Allocation> {
         self.frozen.check().map_err(|error| self.with_path(error))?;
         let present = self.len()?;
         if present >= len {
-            return Ok(());
+            return Ok(Allocation::Other);
         }
-        match os::allocate(&self.open.file, present, len) {
+
+        let file = &self.open.file;
+        match os::allocate(file, present, len) {
+            Ok(()) if self.syncs.is_some() && os::overwrites_in_place(file) => Ok(Allocation::Fillable),
             // A hole needs no space. Without one, the file would later look as if its end had been cut off.
-            Err(error) if crate::is_full(&error) => self.open.file.set_len(len),
-            allocated => allocated,
+            Err(error) if crate::is_full(&error) => file.set_len(len).map(|()| Allocation::Other),
+            allocated => allocated.map(|()| Allocation::Other),
         }
         .map_err(|error| self.with_path(error))
+    }
+
+    /// The zeros are not sampled, because the samples must end with the latest frame.
+    fn fill(&self, range: Range<u64>) -> io::Result<()> {
+        const PAGE: [u8; 4096] = [0; _];
+        self.frozen.check().map_err(|error| self.with_path(error))?;
+
+        // One long write would get one large folio in the page cache. Each later sync would then walk all of it, and
+        // count all of it as written.
+        for offset in range.clone().step_by(PAGE.len()) {
+            let zeros = &PAGE[..PAGE.len().min((range.end - offset) as usize)];
+            self.open.file.write_all_at(zeros, offset).map_err(|error| self.with_path(error))?;
+        }
+        Ok(())
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
@@ -536,9 +554,8 @@ mod tests {
         let disk = OsDisk::new(scratch.path()).unwrap();
         let file = disk.open("a", OpenMode::Create).unwrap();
         disk.clone().freeze();
-        assert!(
-            [file.write_at(0, &[b"x"]), file.sync(), file.allocate(9), file.truncate(9)].iter().all(Result::is_err)
-        );
+        assert!([file.write_at(0, &[b"x"]), file.sync(), file.fill(0..9), file.truncate(9)].iter().all(Result::is_err));
+        assert!(file.allocate(9).is_err());
         assert!([disk.rename("a", "b"), disk.create_dir("b"), disk.sync_dir("")].iter().all(Result::is_err));
         assert!(disk.open("b", OpenMode::Create).is_err());
         assert!(disk.open("a", OpenMode::Read).unwrap().is_empty().unwrap());

@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// A tmpfs in its own mount namespace, so that nothing is left behind however the test ends. The namespace disappears
+/// A file system in its own mount namespace, so that nothing is left behind however the test ends. The namespace disappears
 /// with its last process, and the holder process exits when its stdin closes.
 pub struct SmallDisk {
     holder: Process,
@@ -18,21 +18,34 @@ pub struct SmallDisk {
 impl SmallDisk {
     /// Mounts a tmpfs with these options, such as `size=4m`.
     pub fn mount(directory: &Path, options: &str) -> SmallDisk {
+        SmallDisk::mount_by("mount -t tmpfs -o \"$1\" tmpfs \"$2\"", options, directory, "allow user namespaces")
+    }
+
+    /// Mounts a new file system of this type, such as `xfs`, on a loop device of 320 MiB. That needs root.
+    pub fn format(directory: &Path, file_system: &str) -> SmallDisk {
+        // The image is in memory, so that a busy disk delays no sync.
+        let script = r#"mount -t tmpfs tmpfs "$2" && truncate -s 320M "$2/image" && "mkfs.$1" -q "$2/image" >&2 &&
+            mount -o loop "$2/image" "$2""#;
+        SmallDisk::mount_by(script, file_system, directory, "install e2fsprogs, xfsprogs and btrfs-progs")
+    }
+
+    /// Runs `script` with `argument` and `directory` in a new namespace.
+    fn mount_by(script: &str, argument: &str, directory: &Path, advice: &str) -> SmallDisk {
         tier::require("privileged");
         std::fs::create_dir_all(directory).expect("the test's directory can be written");
         let mut command = Command::new("unshare");
         if !rustix::process::geteuid().is_root() {
             command.arg("--map-root-user");
         }
-        let script = "mount -t tmpfs -o \"$1\" tmpfs \"$2\" && echo mounted && exec cat";
-        command.args(["--mount", "sh", "-c", script, "sh", options]).arg(directory);
+        let script = format!("{script} && echo mounted && exec cat");
+        command.args(["--mount", "sh", "-c", &script, "sh", argument]).arg(directory);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut holder = Process::spawn(&mut command).expect("unshare is needed: apt-get install util-linux");
         let mut line = String::new();
         let out = holder.child.stdout.take().expect("it is a pipe");
         BufReader::new(out).read_line(&mut line).expect("a pipe can be read");
         let disk = SmallDisk { holder, mounted_on: directory.to_owned() };
-        assert_eq!(line, "mounted\n", "a tmpfs cannot be mounted: run as root, or allow user namespaces");
+        assert_eq!(line, "mounted\n", "a file system cannot be mounted: run as root, or {advice}");
         disk
     }
 
@@ -60,6 +73,14 @@ impl SmallDisk {
     pub fn root(&self) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.holder.pid()));
         root.join(self.mounted_on.strip_prefix("/").expect("an absolute path"))
+    }
+
+    /// How often the loop device of [`SmallDisk::format`] has been flushed. That is the sixteenth of its counters.
+    pub fn flushes(&self) -> u64 {
+        let device = rustix::fs::stat(self.root()).expect("the disk is mounted").st_dev;
+        let path = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
+        let counters = std::fs::read_to_string(path).expect("it is a block device");
+        counters.split_whitespace().nth(15).and_then(|count| count.parse().ok()).expect("the kernel counts flushes")
     }
 
     fn filler(&self) -> PathBuf {

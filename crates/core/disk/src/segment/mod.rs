@@ -13,6 +13,7 @@
 //!
 //! This module does not interpret frames.
 
+mod filler;
 mod layout;
 mod reader;
 mod scanner;

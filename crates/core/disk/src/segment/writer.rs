@@ -10,12 +10,13 @@
 use std::io;
 use std::sync::Arc;
 
+use super::filler::Filler;
 use super::layout::{
     BODY_BYTES_MAX, FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, MARK_KIND, SEGMENT_BYTES_MAX, SegmentHeader,
     parts_zero_sectors,
 };
 use super::reader::Tail;
-use crate::{Disk, DiskFile, OpenMode, parent};
+use crate::{Allocation, Disk, DiskFile, OpenMode, parent};
 
 /// A buffer larger than this is freed after use.
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
@@ -38,6 +39,8 @@ pub struct SegmentWriter {
     synced: u64,
     /// The length of the file after its preallocation.
     allocated: u64,
+    /// Present while the preallocated blocks are worth filling.
+    filler: Option<Filler>,
     /// Why nothing more may be written.
     broken: Option<&'static str>,
     /// Staged frames: the bytes of the segment from [`SegmentWriter::written`] on.
@@ -60,6 +63,7 @@ impl SegmentWriter {
             chain: header.chain_seed,
             synced: HEADER_BYTES,
             allocated: 0,
+            filler: None,
             broken: None,
             staged: Vec::new(),
         })
@@ -92,6 +96,7 @@ impl SegmentWriter {
             chain: tail.chain,
             synced: tail.offset,
             allocated: 0,
+            filler: None,
             broken: None,
             staged: Vec::new(),
         })
@@ -149,6 +154,8 @@ impl SegmentWriter {
         };
         if let Err(error) = written {
             self.broken = Some("an earlier write to this segment failed");
+            // The rollback may turn the preallocated blocks into a hole.
+            self.filler = None;
             if crate::is_full(&error) {
                 // If the rollback fails too, the disk is not just full, and a retry will not help.
                 let borrowed_bytes: usize = borrowed.iter().map(|(_, part)| part.len()).sum();
@@ -168,14 +175,16 @@ impl SegmentWriter {
     /// preallocation fails, the segment grows as it is written.
     pub fn allocate(&mut self, bytes: u64) {
         // A full disk is reported by the first append that fails.
-        let _ = self.file.allocate(bytes.min(SEGMENT_BYTES_MAX));
+        let allocation = self.file.allocate(bytes.min(SEGMENT_BYTES_MAX)).unwrap_or(Allocation::Other);
         self.allocated = self.file.len().unwrap_or(0);
+        self.filler = (allocation == Allocation::Fillable).then(|| Filler::new(self.len, self.allocated));
     }
 
     /// Truncates preallocated space and syncs. After this, a successor may be created.
     pub fn seal(&mut self) -> io::Result<()> {
         self.flush()?;
         self.check_usable()?;
+        self.filler = None;
         self.file.truncate(self.len)?;
         self.sync_file()
     }
@@ -187,7 +196,23 @@ impl SegmentWriter {
         if self.synced == self.len {
             return Ok(());
         }
+
+        self.fill_ahead();
         self.sync_file()
+    }
+
+    /// Fills the next blocks if that is due. The only writer of the file does it, so the zeros cannot overtake a frame.
+    fn fill_ahead(&mut self) {
+        let Some(zeros) = self.filler.as_mut().and_then(|filler| filler.before_sync(self.synced..self.len)) else {
+            return;
+        };
+        assert!(zeros.start >= self.len, "zeros never replace a frame");
+        assert!(zeros.end <= self.allocated, "zeros never extend the file");
+
+        // These bytes read as zeros whatever has happened. If the disk has failed, the sync reports it.
+        if self.file.fill(zeros).is_err() {
+            self.filler = None;
+        }
     }
 
     fn sync_file(&mut self) -> io::Result<()> {

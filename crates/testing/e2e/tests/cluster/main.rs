@@ -15,6 +15,8 @@ mod draining;
 mod embedded;
 mod fair_shares;
 mod first_quorum;
+#[cfg(feature = "all")]
+mod flushes;
 mod full_disk;
 mod histories;
 mod invalid_peers;
@@ -44,6 +46,7 @@ mod require_leader;
 mod resize;
 mod restarts;
 mod rollback;
+mod round_trips;
 mod sizes;
 mod slow_peers;
 mod space;

@@ -1,0 +1,96 @@
+//! A write costs a journalled disk one flush, because the log fills its blocks in advance. That takes no space.
+
+mod privileged {
+    use proto::etcdserverpb::{PutRequest, RangeRequest};
+    use quorate_client::Client;
+    use std::ops::Range;
+    use std::time::Instant;
+    use testkit::small_disk::SmallDisk;
+    use testkit::{Cluster, Member};
+
+    /// More than a block, so that each put reaches a new one.
+    const VALUE_BYTES: usize = 5 << 10;
+    const PUTS: u64 = 400;
+    /// `member/progress` is synced once a second, and the journal has its own timer.
+    const OTHER_FLUSHES_PER_SECOND: u64 = 2;
+
+    /// Starts a single member that syncs, on a new file system.
+    async fn start(file_system: &str) -> (Cluster, SmallDisk) {
+        let mut cluster = Cluster::plan(&format!("flushes-{file_system}"), 1, &[]);
+        let member = &mut cluster.members[0];
+        member.arguments.retain(|flag| flag != "--unsafe-no-fsync");
+
+        let disk = SmallDisk::format(&member.data, file_system);
+        member.flags(&["--data-dir", &member.data.join("data").to_string_lossy()]);
+        disk.attach_to(member);
+
+        cluster.start_all();
+        cluster.leader().await;
+        (cluster, disk)
+    }
+
+    fn value(number: u64) -> Vec<u8> {
+        vec![1 + (number % 255) as u8; VALUE_BYTES]
+    }
+
+    async fn put_all(client: &Client, numbers: Range<u64>) {
+        for number in numbers {
+            let put =
+                PutRequest { key: format!("{number:04}").into(), value: value(number).into(), ..Default::default() };
+            client.put(put).await.expect("a put");
+        }
+    }
+
+    /// The bytes that the member has passed to `write` and its like.
+    fn written_bytes(member: &Member) -> u64 {
+        let counters = std::fs::read_to_string(format!("/proc/{}/io", member.pid())).unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_put_of_more_than_a_block_takes_one_flush() {
+        for file_system in ["ext4", "xfs"] {
+            let (cluster, disk) = start(file_system).await;
+            let (before, began) = (disk.flushes(), Instant::now());
+            put_all(&cluster.client(), 0..PUTS).await;
+
+            let flushes = disk.flushes() - before;
+            let others = OTHER_FLUSHES_PER_SECOND * began.elapsed().as_secs();
+            assert!((PUTS..=PUTS * 6 / 5 + others).contains(&flushes), "{flushes} flushes on {file_system}");
+        }
+    }
+
+    /// There the zeros would use up the reservation, and the frames would need new space.
+    #[tokio::test]
+    async fn a_file_system_that_copies_on_write_is_not_filled() {
+        for (file_system, copies) in [("btrfs", 2), ("xfs", 3)] {
+            let (cluster, _disk) = start(file_system).await;
+            let before = written_bytes(&cluster.members[0]);
+            put_all(&cluster.client(), 0..PUTS).await;
+            let is_written = |bytes: &u64| *bytes >= copies * PUTS * VALUE_BYTES as u64;
+
+            // Each value is written to both logs, and the second may follow later.
+            let all = async || Some(written_bytes(&cluster.members[0]) - before).filter(is_written);
+            let bytes = testkit::until("both logs are written", all).await;
+            assert_eq!(bytes / (PUTS * VALUE_BYTES as u64), copies, "{bytes} bytes on {file_system}");
+        }
+    }
+
+    #[tokio::test]
+    async fn writes_before_and_after_crashes_survive_between_the_zeros() {
+        let (mut cluster, _disk) = start("ext4").await;
+        let client = cluster.client();
+
+        // The runs end at different distances from the end of the zeros.
+        for numbers in [0..1, 1..50, 50..103, 103..300] {
+            put_all(&client, numbers.clone()).await;
+            cluster.members[0].crash();
+            cluster.members[0].start();
+            cluster.leader().await;
+
+            let all = RangeRequest { key: "0".into(), range_end: "1".into(), ..RangeRequest::default() };
+            let found = testkit::until("the keys are read", async || client.range(all.clone()).await.ok()).await;
+            assert!(found.kvs.iter().map(|pair| pair.value.to_vec()).eq((0..numbers.end).map(value)), "{numbers:?}");
+        }
+    }
+}
