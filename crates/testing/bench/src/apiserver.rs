@@ -12,12 +12,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use crate::cluster::{Cluster, Shape};
-use crate::figure::{Side, quantile};
+use crate::figure::Side;
 use crate::load::on_this_thread;
 use crate::origin::Origin;
 use crate::{machine, markdown, pages};
 use loads::Lists;
-use server::ApiServer;
+
+pub use loads::{election_updates, kubectl_gets};
+pub use server::ApiServer;
 
 const MEMBERS: usize = 3;
 
@@ -91,10 +93,7 @@ pub fn run(settings: &Settings) -> Result<bool> {
 fn table(rounds: &[(Side, Figures)], rows: usize) -> String {
     let rows = TITLES.into_iter().take(rows).enumerate().map(|(row, title)| {
         let values = |side| rounds.iter().filter(|(of, _)| *of == side).map(|(_, figures)| figures[row]).collect();
-        let [ours, etcd]: [Vec<f64>; 2] = Side::BOTH.map(values);
-
-        let gain = quantile(&ours, 0.5).zip(quantile(&etcd, 0.5)).map(|(ours, etcd)| markdown::times(etcd / ours));
-        (title, vec![markdown::with_range(&ours, ""), markdown::with_range(&etcd, ""), gain.unwrap_or_default()])
+        (title, markdown::less_is_better(Side::BOTH.map(values)))
     });
     markdown::table(&["Quorate", "etcd", "gain"], rows)
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cluster::{Cluster, Shape};
+use crate::cluster::{Cluster, Placement, Shape};
 use crate::figure::{Line, Measurement, Sample, Side};
 use crate::origin::Origin;
 use crate::{markdown, pages, plan, report};
@@ -80,7 +80,8 @@ pub fn run(settings: &Settings) -> Result<bool> {
 fn measure(settings: &Settings, program: &Path, row: &Row) -> Result<Measurement> {
     let directory = settings.directory.join(format!("bench-{}-{}", std::process::id(), row.name));
     let shape = Shape { members: 3, is_secured: false };
-    let cluster = Cluster::start_with_delay(program, &shape, &directory, &[plan::quota_flag(0)], settings.delay)?;
+    let placement = Placement { delay: settings.delay, ..Placement::default() };
+    let cluster = Cluster::start_placed(program, &shape, &directory, &[plan::quota_flag(0)], &placement)?;
     let leader = cluster.leader()?;
     let measurement = settings.drivers.measure(row, &cluster);
     cluster.check_alive()?;

@@ -56,6 +56,15 @@ pub struct Shape {
     pub is_secured: bool,
 }
 
+/// What lies between the members, and below them.
+#[derive(Default)]
+pub struct Placement {
+    /// Each peer port is behind a relay that adds this in both directions.
+    pub delay: Option<Duration>,
+    /// The members' data directories, if they are not in that of the cluster.
+    pub data_directories: Vec<PathBuf>,
+}
+
 /// Running members. Dropping the cluster kills them and removes their data.
 pub struct Cluster {
     members: Vec<Member>,
@@ -70,19 +79,19 @@ impl Cluster {
     /// Starts the members of a new cluster in `directory`, which must not
     /// exist, and waits until every one of them answers a linearizable range.
     pub fn start(program: &Path, shape: &Shape, directory: &Path, extra: &[String]) -> Result<Self> {
-        Self::start_with_delay(program, shape, directory, extra, None)
+        Self::start_placed(program, shape, directory, extra, &Placement::default())
     }
 
-    /// As [`Cluster::start`]. With a delay, each peer port is behind a relay that adds it in both directions.
-    pub fn start_with_delay(
+    /// As [`Cluster::start`], with distant members or disks of their own.
+    pub fn start_placed(
         program: &Path,
         shape: &Shape,
         directory: &Path,
         extra: &[String],
-        delay: Option<Duration>,
+        placement: &Placement,
     ) -> Result<Self> {
         ensure!(!directory.exists(), "{} already exists", directory.display());
-        let relays = delay.map(Relays::new).transpose()?;
+        let relays = placement.delay.map(Relays::new).transpose()?;
         let direct = shape.members * PORTS_PER_MEMBER;
         let relayed = if relays.is_some() { shape.members } else { 0 };
         let ports = Ports::reserve_at_least(u16::try_from(direct + relayed).context("too many members")?);
@@ -102,6 +111,9 @@ impl Cluster {
                 relays.add(planned.peer_port, port)?;
                 let url = planned.peer_url().replace(&format!(":{}", planned.peer_port), &format!(":{port}"));
                 planned.flags(&["--listen-peer-urls", &url]);
+            }
+            if let Some(data) = placement.data_directories.get(cluster.members.len()) {
+                planned.flags(&["--data-dir", &data.to_string_lossy()]);
             }
             cluster.spawn(Endpoint::new(planned.endpoint(), tls.clone()), planned)?;
         }

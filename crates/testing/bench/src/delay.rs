@@ -1,22 +1,21 @@
 //! Relays that delay TCP connections in both directions.
 //!
 //! A relay keeps reading while earlier bytes wait, as a long link does. Otherwise pipelining would gain nothing.
+//! Threads do the waiting, because tokio's timers round up to a millisecond.
 
-use std::io;
-use std::time::Duration;
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
 
 /// One direction of a connection holds at most so many reads of this size.
 const CHUNKS_MAX: usize = 4096;
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Dropping the relays closes their ports and connections.
+/// Dropping the relays closes their ports. A connection lasts until one of its ends closes it.
 pub struct Relays {
     runtime: Runtime,
     delay: Duration,
@@ -27,46 +26,71 @@ impl Relays {
         Ok(Self { runtime: Builder::new_multi_thread().worker_threads(1).enable_all().build()?, delay })
     }
 
-    /// Forwards the connections to one port on loopback to another.
-    pub fn add(&self, from: u16, to: u16) -> io::Result<()> {
-        let listener = self.runtime.block_on(TcpListener::bind(("127.0.0.1", from)))?;
-        let delay = self.delay;
+    /// Forwards the connections to one port on loopback to another. Returns the first, which may be given as 0.
+    pub fn add(&self, from: u16, to: u16) -> io::Result<u16> {
+        let listener = self.runtime.block_on(tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, from)))?;
+        let (port, delay) = (listener.local_addr()?.port(), self.delay);
+
         self.runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(relay(client, to, delay));
+                // The connection is closed if the member does not listen yet.
+                let _ = client.into_std().and_then(|client| relay(client, to, delay));
             }
         });
-        Ok(())
+        Ok(port)
+    }
+
+    /// The times that single bytes take through a relay and back.
+    pub fn round_trips(&self, count: usize) -> io::Result<Vec<Duration>> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let client = TcpStream::connect((Ipv4Addr::LOCALHOST, self.add(0, listener.local_addr()?.port())?))?;
+        let (server, _) = listener.accept()?;
+
+        let round_trip = |_| {
+            let began = Instant::now();
+            for (mut from, mut to) in [(&client, &server), (&server, &client)] {
+                from.write_all(&[0])?;
+                to.read_exact(&mut [0])?;
+            }
+            Ok(began.elapsed())
+        };
+        (0..count).map(round_trip).collect()
     }
 }
 
-async fn relay(mut client: TcpStream, port: u16, delay: Duration) -> io::Result<()> {
-    let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+fn relay(client: TcpStream, port: u16, delay: Duration) -> io::Result<()> {
+    let server = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    client.set_nonblocking(false)?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let ((requests, to_client), (responses, to_server)) = (client.split(), server.split());
-    tokio::try_join!(copy(requests, to_server, delay), copy(responses, to_client, delay)).map(drop)
+
+    copy(client.try_clone()?, server.try_clone()?, delay);
+    copy(server, client, delay);
+    Ok(())
 }
 
-async fn copy(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: Duration) -> io::Result<()> {
-    let (queue, mut queued) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS_MAX);
-    let read = async move {
+/// Starts the threads of one direction.
+fn copy(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
+    let (queue, queued) = mpsc::sync_channel::<(Instant, Vec<u8>)>(CHUNKS_MAX);
+
+    thread::spawn(move || {
         let mut buffer = vec![0u8; CHUNK_BYTES];
-        while let Ok(length @ 1..) = from.read(&mut buffer).await {
-            if queue.send((Instant::now() + delay, buffer[..length].to_vec())).await.is_err() {
+        while let Ok(length @ 1..) = from.read(&mut buffer) {
+            if queue.send((Instant::now() + delay, buffer[..length].to_vec())).is_err() {
                 break;
             }
         }
-    };
-    let write = async move {
-        while let Some((due, bytes)) = queued.recv().await {
-            sleep_until(due).await;
-            to.write_all(&bytes).await?;
+    });
+
+    thread::spawn(move || {
+        for (due, bytes) in queued {
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+            if to.write_all(&bytes).is_err() {
+                break;
+            }
         }
-        to.shutdown().await
-    };
-    let ((), written) = tokio::join!(read, write);
-    written
+        let _ = to.shutdown(Shutdown::Write);
+    });
 }
 
 #[cfg(test)]
@@ -90,5 +114,11 @@ mod tests {
             to.set_read_timeout(Some(testkit::TIMEOUT)).unwrap();
             assert_eq!(read_to_string(to).unwrap(), "hello");
         }
+    }
+
+    #[test]
+    fn a_round_trip_takes_the_delay_twice() {
+        let times = Relays::new(Duration::from_micros(700)).unwrap().round_trips(3).unwrap();
+        assert_eq!(times.iter().filter(|time| **time >= Duration::from_micros(1_400)).count(), 3, "{times:?}");
     }
 }

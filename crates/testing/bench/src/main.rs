@@ -14,6 +14,7 @@
 //! and compares them. `bench paired` compares two builds side by side, and `bench archive` measures continuous backup.
 //! `bench kubernetes` models the load of a Kubernetes cluster, and `bench clients` compares with etcd's own clients.
 //! `bench apiserver` measures the clients of the real kube-apiserver, and `bench dump` the commands `dump` and `load`.
+//! `bench zones` measures latencies between distant members with slow disks.
 //! Every reply is decoded and checked. The load generator must never be the bottleneck, so it uses the crate `http2`
 //! directly, on one thread.
 
@@ -54,6 +55,7 @@ mod started;
 mod threads;
 mod v2;
 mod workloads;
+mod zones;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -82,6 +84,7 @@ fn main() -> ExitCode {
         Some(("dump", matches)) => run_dump(matches),
         Some(("kubernetes", matches)) => run_kubernetes(matches),
         Some(("apiserver", matches)) => run_apiserver(matches),
+        Some(("zones", matches)) => run_zones(matches),
         _ => unreachable!("clap requires a subcommand"),
     };
     started::end_all();
@@ -101,6 +104,14 @@ fn option(name: &'static str, value: &'static str, help: &'static str) -> Arg {
 
 fn count(name: &'static str, default: &'static str, help: &'static str) -> Arg {
     option(name, "N", help).default_value(default).value_parser(value_parser!(u32).range(1..))
+}
+
+/// A list of milliseconds. Longer ones would make the members elect leaders.
+fn times(name: &'static str, default: &'static str, help: &'static str) -> Arg {
+    option(name, "N,...", help)
+        .value_delimiter(',')
+        .default_value(default)
+        .value_parser(value_parser!(u32).range(..=100))
 }
 
 fn command() -> Command {
@@ -162,7 +173,7 @@ fn command() -> Command {
         .subcommand(
             Command::new("compare")
                 .about("Starts clusters of Quorate and of etcd alternately and compares them")
-                .after_help("`cargo x bench` supplies the programs. Its other suites are `apiserver`, `clients` and `kubernetes`.")
+                .after_help("`cargo x bench` supplies the programs. Its other suites are `apiserver`, `clients`, `kubernetes` and `zones`.")
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("real", "PATH", "The original etcd program")))
                 .arg(file("real-v2", "An etcd program with API version 2, for the load v2"))
@@ -224,8 +235,26 @@ fn command() -> Command {
                 .args([file("real", "The original etcd program"), ours_only.clone(), with.clone(), dir.clone()])
                 .arg(count("rounds", "3", "How many times each program is measured"))
                 .arg(count("objects", "100000", "ConfigMaps with which the API server starts"))
-                .arg(write.requires("real").conflicts_with_all(["ours-only", "with", "objects"]))
+                .arg(write.clone().requires("real").conflicts_with_all(["ours-only", "with", "objects"]))
                 .arg(seconds.clone().default_value("10")),
+        )
+        .subcommand(
+            Command::new("zones")
+                .about("Measures latencies between distant members with slow, journalled disks. It needs root")
+                .arg(path(option("ours", "PATH", "Quorate's etcd program")))
+                .arg(path(option("api-server", "PATH", "The program kube-apiserver, with kubectl beside it")))
+                .args([file("real", "The original etcd program"), ours_only.clone(), dir.clone()])
+                .arg(count("rounds", "3", "How many times each program is measured"))
+                .arg(times("round-trip-ms", "1,2,10", "Round trips between the members"))
+                .arg(times("flush-ms", "1,4", "Times that a flush of a disk takes"))
+                .arg(
+                    option("file-system", "NAME,...", "All loads run on the first, and the large put on the others")
+                        .value_delimiter(',')
+                        .default_value("ext4,xfs")
+                        .value_parser(value_parser!(zones::FileSystem)),
+                )
+                .arg(write.requires("real").conflicts_with_all(["ours-only", "round-trip-ms", "flush-ms", "file-system"]))
+                .arg(seconds.clone().default_value("2")),
         )
         .subcommand(
             Command::new("kubernetes")
@@ -294,7 +323,7 @@ fn number(matches: &ArgMatches, name: &str) -> usize {
     get::<u32>(matches, name) as usize
 }
 
-fn many(matches: &ArgMatches, name: &str) -> Vec<String> {
+fn many<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, name: &str) -> Vec<T> {
     matches.get_many(name).into_iter().flatten().cloned().collect()
 }
 
@@ -310,7 +339,7 @@ fn endpoints(matches: &ArgMatches) -> Result<Vec<Endpoint>> {
     let path = |name| matches.get_one::<PathBuf>(name).cloned();
     let pair = path("cert").zip(path("key")).map(|(certificate, key)| Pair { certificate, key });
     let has_files = pair.is_some() || path("cacert").is_some();
-    let urls = many(matches, "endpoints");
+    let urls: Vec<String> = many(matches, "endpoints");
     let is_secured = urls.iter().any(|url| syntax::endpoint::split(url).scheme == Some("https"));
     ensure!(is_secured || !has_files, "certificates are given, but no endpoint begins with https://");
     let client = if is_secured { Some(load::endpoint::client(path("cacert"), pair)?) } else { None };
@@ -430,6 +459,22 @@ fn run_apiserver(matches: &ArgMatches) -> Result<bool> {
     })
 }
 
+fn run_zones(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    let times = |name| many::<u32>(matches, name).into_iter().map(|ms| Duration::from_millis(ms.into())).collect();
+    zones::run(&zones::Settings {
+        programs: programs(matches),
+        api_server: get(matches, "api-server"),
+        round_trips: times("round-trip-ms"),
+        flushes: times("flush-ms"),
+        file_systems: many(matches, "file-system"),
+        rounds: number(matches, "rounds"),
+        measured: Duration::from_secs(number(matches, "seconds") as u64),
+        directory: directory(matches)?,
+        writes_pages: matches.get_flag("write"),
+    })
+}
+
 fn run_kubernetes(matches: &ArgMatches) -> Result<bool> {
     started::guard()?;
     let given = |name| matches.get_one::<u32>(name).map(|number| *number as usize);
@@ -497,8 +542,8 @@ mod tests {
         let line = ["bench", "compare", "--ours", "a", "--real", "b", "--only", "range", "--with", "--log-level=warn"];
         let matches = command().try_get_matches_from(line).unwrap();
         let matches = matches.subcommand_matches("compare").unwrap();
-        assert_eq!(many(matches, "only"), ["range"]);
-        assert_eq!(many(matches, "with"), ["--log-level=warn"]);
+        assert_eq!(many::<String>(matches, "only"), ["range"]);
+        assert_eq!(many::<String>(matches, "with"), ["--log-level=warn"]);
         assert_eq!(number(matches, "rounds"), 5);
         assert!(command().try_get_matches_from(["bench", "load", "--kind", "delete"]).is_err());
         assert!(command().try_get_matches_from(["bench", "load", "--connections", "0"]).is_err());

@@ -21,6 +21,12 @@ pub fn gains<'a>(lines: impl Iterator<Item = (&'a Line, Option<&'a Line>)>) -> S
     table(&["Quorate", "etcd", "gain", "CPU"], rows)
 }
 
+/// The cells of Quorate's rounds, of etcd's, and of the gain, for a figure that should be low.
+pub fn less_is_better([ours, etcd]: [Vec<f64>; 2]) -> Vec<String> {
+    let gain = quantile(&ours, 0.5).zip(quantile(&etcd, 0.5)).map(|(ours, etcd)| times(etcd / ours));
+    vec![with_range(&ours, ""), with_range(&etcd, ""), gain.unwrap_or_default()]
+}
+
 /// The cells of both programs, without ranges.
 pub fn medians(line: &Line) -> Vec<String> {
     [line.ours, line.etcd].map(|median| with_range(median.as_slice(), unit_symbol(line.unit))).to_vec()

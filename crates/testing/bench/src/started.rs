@@ -1,4 +1,4 @@
-//! Tracks the child processes and directories that must be cleaned up.
+//! Tracks the child processes, mounts and directories that must be cleaned up.
 //!
 //! The list is global, because the signal handler and the panic hook need it. In a release build a panic aborts without
 //! running destructors. Processes are killed only through their handles.
@@ -13,16 +13,20 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use testkit::{Log, Process};
 
-static STARTED: Mutex<Started> = Mutex::new(Started { children: BTreeMap::new(), directories: Vec::new() });
+static STARTED: Mutex<Started> =
+    Mutex::new(Started { children: BTreeMap::new(), mounts: Vec::new(), directories: Vec::new() });
 
 struct Started {
     children: BTreeMap<u32, Process>,
+    /// A later one may depend on an earlier one.
+    mounts: Vec<PathBuf>,
     directories: Vec<PathBuf>,
 }
 
 impl Started {
     fn end(&mut self) {
         self.children.clear();
+        self.mounts.drain(..).rev().for_each(|path| detach(&path));
         for directory in self.directories.drain(..) {
             let _ = fs::remove_dir_all(directory);
         }
@@ -77,7 +81,25 @@ pub fn remove_directory(path: &Path) {
     started().directories.retain(|made| made != path);
 }
 
-/// Kills all processes and removes all directories.
+/// Runs `mount`, which mounts something at `path`, and registers that.
+pub fn mount<T>(path: &Path, mount: impl FnOnce() -> Result<T>) -> Result<T> {
+    let mut started = started();
+    let mounted = mount()?;
+    started.mounts.push(path.to_owned());
+    Ok(mounted)
+}
+
+/// Unmounts a registered path.
+pub fn unmount(path: &Path) {
+    started().mounts.extract_if(.., |mounted| mounted == path).for_each(|path| detach(&path));
+}
+
+/// A loop device releases its file a moment after its file system, so the unmount is lazy.
+fn detach(path: &Path) {
+    let _ = Command::new("umount").arg("--lazy").arg(path).status();
+}
+
+/// Kills all processes, and removes all mounts and directories.
 pub fn end_all() {
     started().end();
 }

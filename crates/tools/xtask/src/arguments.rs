@@ -62,8 +62,8 @@ pub enum Task {
     },
     /// Runs the same load against Quorate and the real etcd, alternately
     Bench {
-        /// Arguments for the bench program; see `cargo x bench -- --help`, also after the suites `apiserver`, `clients`
-        /// and `kubernetes`
+        /// Arguments for the bench program; see `cargo x bench -- --help`, also after the suites `apiserver`, `clients`,
+        /// `kubernetes` and `zones`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         rest: Vec<String>,
     },

@@ -9,7 +9,7 @@ use std::process::Command;
 /// Benchmarks Quorate and the real etcd under the same load.
 pub fn run(arguments: &[String]) -> Result<()> {
     let (suite, rest) = match arguments.split_first() {
-        Some((first, rest)) if ["apiserver", "clients", "kubernetes"].contains(&first.as_str()) => {
+        Some((first, rest)) if ["apiserver", "clients", "kubernetes", "zones"].contains(&first.as_str()) => {
             (first.as_str(), rest)
         }
         _ => ("compare", arguments),
@@ -34,7 +34,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     } else if suite == "clients" {
         command.arg("--go-load").arg(go::build("clients/go", "./load", "load")?);
         command.arg("--benchmark").arg(go::build("etcd-benchmark", "tool", "benchmark")?);
-    } else if suite == "apiserver" && lacks("--api-server") {
+    } else if matches!(suite, "apiserver" | "zones") && lacks("--api-server") {
         command.arg("--api-server").arg(tools::api_server()?);
     }
     shell::run(command)

@@ -18,6 +18,7 @@ use crate::figure::quantile;
 use crate::load::{self, endpoint::Endpoint};
 
 const NAMESPACE: &str = "/api/v1/namespaces/default";
+const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
 /// The resources that are listed. None of them is written meanwhile.
 const LISTED: [&str; 5] = ["configmaps", "pods", "services", "serviceaccounts", "persistentvolumeclaims"];
 const DATA_BYTES: usize = 1_024;
@@ -140,6 +141,35 @@ pub async fn writes(server: &ApiServer, count: usize) -> Result<Written> {
         events.push(event);
     }
     Ok(Written { create_ms: median(&creates)?, update_ms: median(&updates)?, event_ms: median(&events)? })
+}
+
+/// The median time in which the holder of a Lease renews it, as client-go's leader election does.
+pub async fn election_updates(server: &ApiServer, count: usize) -> Result<f64> {
+    let mut connection = server.connect().await?;
+    let lease = json!({"metadata": {"name": "election"}, "spec": {"holderIdentity": "bench"}});
+    let mut answer = connection.call("POST", LEASES, lease.to_string()).await?;
+
+    let mut latencies = Vec::new();
+    for number in 0..count {
+        let mut lease: serde_json::Value = serde_json::from_slice(&answer)?;
+        lease["spec"]["renewTime"] = format!("2026-01-01T00:00:00.{number:06}Z").into();
+
+        let sent = Instant::now();
+        answer = connection.call("PUT", &format!("{LEASES}/election"), lease.to_string()).await?;
+        latencies.push(milliseconds_since(sent));
+    }
+    median(&latencies)
+}
+
+/// The median time of the process `kubectl get` for one object. The first fills kubectl's cache, and is not counted.
+pub fn kubectl_gets(server: &ApiServer, count: usize) -> Result<f64> {
+    let get = |_| {
+        let began = Instant::now();
+        let output = server.kubectl().args(["get", "namespace", "default"]).output().context("running kubectl")?;
+        ensure!(output.status.success(), "kubectl: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(milliseconds_since(began))
+    };
+    median(&(0..=count).map(get).collect::<Result<Vec<_>>>()?[1..])
 }
 
 /// Reads the next event, which must concern this object.

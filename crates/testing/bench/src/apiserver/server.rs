@@ -90,6 +90,15 @@ impl ApiServer {
         Connection::open(&self.tls, self.ports.port(0)).await
     }
 
+    /// The kubectl beside the program, as an administrator. It reads and writes none of the user's files.
+    pub fn kubectl(&self) -> Command {
+        let mut command = Command::new(self.program.with_file_name("kubectl"));
+        command.env_clear().env("HOME", self.tokens.with_file_name("home"));
+        command.args(["--token", TOKEN, "--server", &format!("https://127.0.0.1:{}", self.ports.port(0))]);
+        command.arg("--certificate-authority").arg(&self.security.authority);
+        command
+    }
+
     pub fn pid(&self) -> Option<u32> {
         self.pid
     }
