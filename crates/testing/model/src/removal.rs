@@ -38,7 +38,7 @@ fn search_without(copy: &Path, condition: &Condition) -> io::Result<Output> {
     let source = std::fs::read_to_string(&file)?;
 
     std::fs::write(&file, source.replacen(condition.edit.0, condition.edit.1, 1))?;
-    let mut cargo = Command::new(env!("CARGO"));
+    let mut cargo = Command::new("cargo");
     cargo.args(["build", "-q", "--package=model", "--profile=explorer", "--target-dir=target"]).current_dir(copy);
     let built = succeed(cargo.env("RUSTFLAGS", "--cap-lints=allow").env("CARGO_INCREMENTAL", "1"));
     std::fs::write(&file, source)?;

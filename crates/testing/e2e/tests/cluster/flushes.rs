@@ -1,12 +1,13 @@
 //! A write costs a journalled disk one flush, because the log fills its blocks in advance. That takes no space.
 
 mod privileged {
+    use disk::{Allocation, Disk, OpenMode, OsDisk};
     use proto::etcdserverpb::{PutRequest, RangeRequest};
     use quorate_client::Client;
     use std::ops::Range;
     use std::time::Instant;
+    use testkit::Cluster;
     use testkit::small_disk::SmallDisk;
-    use testkit::{Cluster, Member};
 
     /// More than a block, so that each put reaches a new one.
     const VALUE_BYTES: usize = 5 << 10;
@@ -41,12 +42,6 @@ mod privileged {
         }
     }
 
-    /// The bytes that the member has passed to `write` and its like.
-    fn written_bytes(member: &Member) -> u64 {
-        let counters = std::fs::read_to_string(format!("/proc/{}/io", member.pid())).unwrap();
-        counters.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok()).unwrap()
-    }
-
     #[tokio::test]
     async fn a_put_of_more_than_a_block_takes_one_flush() {
         for file_system in ["ext4", "xfs"] {
@@ -60,19 +55,21 @@ mod privileged {
         }
     }
 
-    /// There the zeros would use up the reservation, and the frames would need new space.
-    #[tokio::test]
-    async fn a_file_system_that_copies_on_write_is_not_filled() {
-        for (file_system, copies) in [("btrfs", 2), ("xfs", 3)] {
-            let (cluster, _disk) = start(file_system).await;
-            let before = written_bytes(&cluster.members[0]);
-            put_all(&cluster.client(), 0..PUTS).await;
-            let is_written = |bytes: &u64| *bytes >= copies * PUTS * VALUE_BYTES as u64;
+    /// On a file system that copies on write, the zeros would use up the reservation. In a hole, there is none.
+    #[test]
+    fn only_blocks_that_are_reserved_and_overwritten_in_place_are_filled() {
+        for (file_system, expected) in
+            [("ext4", Allocation::Fillable), ("xfs", Allocation::Fillable), ("btrfs", Allocation::Other)]
+        {
+            let directory = testkit::Scratch::new("fillable");
+            let mounted = SmallDisk::format(&directory, file_system);
+            let disk = OsDisk::new(mounted.root()).unwrap();
+            let allocate =
+                |disk: &OsDisk, name, bytes| disk.open(name, OpenMode::Create).unwrap().allocate(bytes).unwrap();
 
-            // Each value is written to both logs, and the second may follow later.
-            let all = async || Some(written_bytes(&cluster.members[0]) - before).filter(is_written);
-            let bytes = testkit::until("both logs are written", all).await;
-            assert_eq!(bytes / (PUTS * VALUE_BYTES as u64), copies, "{bytes} bytes on {file_system}");
+            assert_eq!(allocate(&disk, "fits", 1 << 20), expected, "{file_system}");
+            assert_eq!(allocate(&disk.clone().without_sync(), "unsynced", 1 << 20), Allocation::Other, "{file_system}");
+            assert_eq!(allocate(&disk, "too-large", 1 << 30), Allocation::Other, "{file_system}");
         }
     }
 
