@@ -35,6 +35,11 @@ pub fn allocate(file: &File, present: u64, len: u64) -> io::Result<()> {
     Ok(fallocate(file, FallocateFlags::empty(), present, len - present)?)
 }
 
+/// Frees the disk space of these bytes, which then read as zeros.
+pub fn deallocate(file: &File, range: std::ops::Range<u64>) -> io::Result<()> {
+    Ok(fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, range.start, range.end - range.start)?)
+}
+
 /// Reads the bytes from `offset` on that are in the page cache, and returns their number. Fails with `WouldBlock` if
 /// there are none, and with another error if the file system cannot tell.
 pub fn read_cached(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
@@ -89,6 +94,7 @@ pub fn is_on_local_disk(file: &File) -> bool {
 }
 
 /// Whether the file is on ext4 or XFS, where a second write to a block needs no new space and no change of metadata.
+/// On XFS, that does not hold while a copy of the file shares the block.
 pub fn overwrites_in_place(file: &File) -> bool {
     matches!(file_system(file), Some(EXT4 | XFS))
 }

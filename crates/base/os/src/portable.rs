@@ -17,6 +17,10 @@ pub fn allocate(file: &File, _present: u64, len: u64) -> io::Result<()> {
     file.set_len(len)
 }
 
+pub fn deallocate(_file: &File, _range: std::ops::Range<u64>) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 pub fn unacknowledged_bytes(_socket: BorrowedFd<'_>) -> usize {
     0
 }

@@ -165,9 +165,14 @@ pub trait DiskFile: fmt::Debug + Send + Sync + 'static {
         Ok(Allocation::Other)
     }
 
-    /// Writes zeros over preallocated bytes that have never been written. Durable after `sync`.
-    fn fill(&self, range: Range<u64>) -> io::Result<()> {
-        self.write_at(range.start, &[&vec![0; (range.end - range.start) as usize]])
+    /// Writes zeros over [fillable](Allocation::Fillable) bytes that hold no data. Durable after `sync`.
+    fn fill(&self, _range: Range<u64>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Turns such bytes into a hole, which frees their space. The length of the file stays.
+    fn deallocate(&self, _range: Range<u64>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Truncates or zero-extends the file to `len` bytes. Durable after `sync`.

@@ -533,6 +533,10 @@ impl DiskFile for OsFile {
         Ok(())
     }
 
+    fn deallocate(&self, range: Range<u64>) -> io::Result<()> {
+        self.frozen.check().and_then(|()| os::deallocate(&self.open.file, range)).map_err(|error| self.with_path(error))
+    }
+
     fn truncate(&self, len: u64) -> io::Result<()> {
         self.frozen.check().map_err(|error| self.with_path(error))?;
         self.open.truncate(len).map_err(|error| self.with_path(error))

@@ -25,7 +25,7 @@ impl Raft {
 
     /// Whether this member and `other` are a quorum. `other` adds nothing if it is a learner, or this member itself.
     fn is_quorum_with(&self, other: MemberId) -> bool {
-        let is_in_term = |id| Some(id == self.config.id || id == other);
+        let is_in_term = |id: MemberId| Some(id == self.config.id || id == other);
         self.voters.tally(is_in_term) == Tally::Won
     }
 
@@ -55,19 +55,21 @@ impl Raft {
         };
 
         // The member needs this index to serve the read, so it must not be deferred.
-        if request.from != self.config.id
-            && let Some(peer) = leader.progress.get_mut(&request.from)
-        {
+        if let Some(peer) = leader.progress.get_mut(&request.from) {
             peer.await_commit(commit);
-            leader.broadcast |= is_confirmed && peer.can_bump_commit(commit);
         }
-
-        if is_confirmed {
-            self.answer_read(request, commit);
-        } else {
+        if !is_confirmed {
             leader.reads.add(request, commit);
             leader.heartbeat = true;
+            return;
         }
+
+        // An append tells it the index. The response to a heartbeat makes the leader repeat appends that were lost.
+        if request.from != self.config.id && request.commit < commit {
+            leader.broadcast = true;
+            self.send_heartbeat(request.from);
+        }
+        self.answer_read(request, commit);
     }
 
     /// Answers the reads that a quorum has confirmed.

@@ -307,7 +307,7 @@ impl Raft {
     /// [`ProposeError`]; the context counts as used.
     pub fn read(&mut self, context: Bytes) -> Result<(), ProposeError> {
         self.contexts.record(&context);
-        self.route_read(ReadRequest { from: self.config.id, context })
+        self.route_read(ReadRequest { from: self.config.id, context, commit: self.commit })
     }
 
     /// Records that this append and all earlier ones are durable. Marks may be skipped, repeated or delayed.

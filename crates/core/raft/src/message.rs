@@ -280,7 +280,8 @@ pub struct Message {
     /// `App`: contiguous from `index + 1`. `Prop`, `ReadIndex`, `ReadIndexResp`: see the kind.
     pub entries: Vec<Entry>,
     /// The leader's commit index (`App`), limited to the receiver's matched index (`Heartbeat`). `AppResp`: 1 if the
-    /// sender allows a late commit index. etcd leaves that empty and ignores it.
+    /// sender allows a late commit index. `ReadIndex`: the sender's commit index. etcd leaves these two empty and ignores
+    /// them.
     pub commit: Index,
     /// Unused between members.
     pub vote: MemberId,

@@ -31,6 +31,8 @@ const CONTEXTS_REMEMBERED: usize = 256;
 pub(crate) struct ReadRequest {
     pub(crate) from: MemberId,
     pub(crate) context: Bytes,
+    /// That member's commit index, or zero if it runs etcd.
+    pub(crate) commit: Index,
 }
 
 /// A follower that has forwarded a request to its leader outside of raft's messages.
@@ -144,7 +146,7 @@ mod tests {
     }
 
     fn request(name: &'static str) -> ReadRequest {
-        ReadRequest { from: MemberId(1), context: Bytes::from_static(name.as_bytes()) }
+        ReadRequest { from: MemberId(1), context: Bytes::from_static(name.as_bytes()), commit: Index(0) }
     }
 
     #[test]

@@ -198,7 +198,7 @@ impl Raft {
         self.send(message);
     }
 
-    fn send_heartbeat(&mut self, to: MemberId) {
+    pub(crate) fn send_heartbeat(&mut self, to: MemberId) {
         let State::Leader(leader) = &mut self.state else {
             return;
         };

@@ -147,8 +147,9 @@ impl Raft {
                 return self.route_proposal(message.from, message.entries, bound).map_err(Refused::Proposal);
             }
             ReadIndex => {
-                let context = first_data(message.entries);
-                return self.route_read(ReadRequest { from: message.from, context }).map_err(Refused::Proposal);
+                let Message { from, entries, commit, .. } = message;
+                let request = ReadRequest { from, context: first_data(entries), commit };
+                return self.route_read(request).map_err(Refused::Proposal);
             }
             ReadIndexResp => {
                 if let State::Follower { .. } = self.state {
@@ -211,6 +212,7 @@ impl Raft {
             State::Follower { leader } if *leader != MemberId::NONE => {
                 let mut message = Message::new(MessageKind::ReadIndex, *leader);
                 message.from = request.from;
+                message.commit = request.commit;
                 message.entries = vec![context_entry(request.context)];
                 self.send(message);
                 Ok(())

@@ -248,7 +248,7 @@ fn command() -> Command {
                 .arg(times("round-trip-ms", "1,2,10", "Round trips between the members"))
                 .arg(times("flush-ms", "1,4", "Times that a flush of a disk takes"))
                 .arg(
-                    option("file-system", "NAME,...", "All loads run on the first, and the large put on the others")
+                    option("file-system", "NAME,...", "All loads run on the first, and single puts on the others")
                         .value_delimiter(',')
                         .default_value("ext4,xfs")
                         .value_parser(value_parser!(zones::FileSystem)),

@@ -89,6 +89,12 @@ pub fn mount<T>(path: &Path, mount: impl FnOnce() -> Result<T>) -> Result<T> {
     Ok(mounted)
 }
 
+/// Runs `work`, and delays the exit after a signal until it has ended.
+pub fn uninterrupted<T>(work: impl FnOnce() -> T) -> T {
+    let _started = started();
+    work()
+}
+
 /// Unmounts a registered path.
 pub fn unmount(path: &Path) {
     started().mounts.extract_if(.., |mounted| mounted == path).for_each(|path| detach(&path));
@@ -104,7 +110,7 @@ pub fn end_all() {
     started().end();
 }
 
-/// Installs handlers that clean up on SIGINT, SIGTERM and panic.
+/// Installs handlers that clean up on SIGINT, SIGTERM, SIGHUP and panic.
 pub fn guard() -> Result<()> {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -115,12 +121,15 @@ pub fn guard() -> Result<()> {
         }
     }));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("creating a runtime")?;
+    let ignores_hangup = os::ignores_hangup();
     let wait = async move {
         use tokio::signal::unix::{SignalKind, signal};
         let mut terminated = signal(SignalKind::terminate())?;
+        let mut hung_up = signal(SignalKind::hangup())?;
         tokio::select! {
             interrupted = tokio::signal::ctrl_c() => interrupted,
             _ = terminated.recv() => Ok(()),
+            _ = hung_up.recv(), if !ignores_hangup => Ok(()),
         }
     };
     let watch = move || {

@@ -35,6 +35,7 @@ const LARGE_VALUE_BYTES: usize = 5 << 10;
 /// How often the round trip, the flush and each request to the API server are timed.
 const SAMPLES: usize = 30;
 
+const P99: &str = "the p99 of that put (ms)";
 const FLUSHES: &str = "flushes of a member's disk for that put";
 const WRITTEN: &str = "written to that disk for it (kB)";
 const KUBECTL: &str = "`kubectl get` of one object (ms)";
@@ -57,7 +58,7 @@ pub struct Settings {
     pub api_server: PathBuf,
     pub round_trips: Vec<Duration>,
     pub flushes: Vec<Duration>,
-    /// All rows run on the first. The others get only the large put, at the last round trip.
+    /// All rows run on the first. The others get only those that depend on the disk, at the last round trip.
     pub file_systems: Vec<FileSystem>,
     pub rounds: usize,
     /// The duration of each load.
@@ -183,7 +184,7 @@ fn measure(settings: &Settings, conditions: Conditions, side: Side, program: &Pa
     if conditions.has_all_rows {
         round.fill()?;
     }
-    for row in ROWS.iter().filter(|row| conditions.has_all_rows || row.has_large_values) {
+    for row in ROWS.iter().filter(|row| conditions.has_all_rows || rows::OF_DISKS.contains(&row.title)) {
         round.time(row, settings.measured).context(row.title)?;
     }
     if conditions.has_all_rows {
@@ -237,6 +238,7 @@ impl Round {
         self.add(row.title, measurement.p50_us / 1e3, Some(f64::from(row.round_trips) * self.round_trip_ms + flush_ms));
         if row.has_large_values {
             let for_each = |position: usize| (after[position] - before[position]) / measurement.answered as f64;
+            self.add(P99, measurement.p99_us / 1e3, None);
             self.add(FLUSHES, for_each(0), Some(1.0));
             self.add(WRITTEN, for_each(1) / 1e3, None);
         }

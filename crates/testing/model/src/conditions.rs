@@ -226,9 +226,9 @@ pub const CONDITIONS: &[Condition] = &[
         rule: "a member that asks confirms no other read",
         file: CONFIRMATION,
         edit: (
-            "if is_confirmed {\n",
-            "if is_confirmed {\nlet newest = leader.reads.heartbeat_context();\n\
-             leader.reads.answered(request.from, &newest);\nself.confirm_reads();\n",
+            "self.answer_read(request, commit);",
+            "if let State::Leader(it) = &mut self.state { it.reads.answered(request.from, &it.reads.heartbeat_context()); } \
+             self.confirm_reads(); self.answer_read(request, commit);",
         ),
         failure: ("late-read", StaleRead),
     },

@@ -29,6 +29,10 @@ impl Filler {
         Filler { written: len.next_multiple_of(BLOCK_BYTES), allocated, average_sync_bytes: 0 }
     }
 
+    pub fn written(&self) -> u64 {
+        self.written
+    }
+
     /// Returns the bytes to fill before a sync of the frames in `unsynced`, which are the last of the segment.
     pub fn before_sync(&mut self, unsynced: Range<u64>) -> Option<Range<u64>> {
         let bytes = unsynced.end - unsynced.start;

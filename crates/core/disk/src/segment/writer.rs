@@ -8,6 +8,7 @@
 //! write was rolled back durably.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::filler::Filler;
@@ -26,6 +27,9 @@ const BORROWED_BYTES_MIN: usize = 16 << 10;
 
 /// How much of an unsynced tail is copied at once when it is written again.
 const REWRITE_BYTES: usize = 1 << 20;
+
+/// The reserved space that is given up to copy the filled blocks. XFS needs more than their size for that.
+const UNSHARE_BYTES: u64 = 1 << 20;
 
 /// Appends to one segment. It has a single owner.
 #[derive(Debug)]
@@ -155,11 +159,16 @@ impl SegmentWriter {
         if let Err(error) = written {
             self.broken = Some("an earlier write to this segment failed");
             // The rollback may turn the preallocated blocks into a hole.
-            self.filler = None;
+            let filler = self.filler.take();
             if crate::is_full(&error) {
-                // If the rollback fails too, the disk is not just full, and a retry will not help.
                 let borrowed_bytes: usize = borrowed.iter().map(|(_, part)| part.len()).sum();
-                self.roll_back(start, start + (self.staged.len() + borrowed_bytes) as u64)?;
+                let end = start + (self.staged.len() + borrowed_bytes) as u64;
+                if let Some(filler) = filler {
+                    self.unshare(start..filler.written(), end);
+                }
+
+                // If the rollback fails too, the disk is not just full, and a retry will not help.
+                self.roll_back(start, end)?;
                 self.broken = None;
             }
             return Err(error);
@@ -334,11 +343,25 @@ impl SegmentWriter {
         }
     }
 
+    /// Gets new blocks for the `filled` bytes, after a write up to `end` has found no space in them.
+    ///
+    /// On XFS, `cp` shares the written blocks with its copy, so they are no longer reserved for this file. The end of the
+    /// reservation pays for the new ones. If that fails, the writer waits for free space as usual.
+    fn unshare(&self, filled: Range<u64>, end: u64) {
+        let spare = self.allocated.saturating_sub(UNSHARE_BYTES)..self.allocated;
+        if !filled.is_empty() && filled.end.max(end) <= spare.start {
+            let _ = self.file.deallocate(spare).and_then(|()| self.file.fill(filled));
+        }
+    }
+
     /// Removes the partial data of a failed write from `start` to `end`. The file keeps its preallocated length, because
     /// it would otherwise look as if it had been cut, should the process be killed now.
     fn roll_back(&self, start: u64, end: u64) -> io::Result<()> {
         let length = self.allocated.max(start);
-        self.file.truncate(length)?;
+        // Even a truncation to the same length needs space if a copy shares the last block.
+        if self.file.len()? != length {
+            self.file.truncate(length)?;
+        }
 
         match self.erase(start, end.min(length)) {
             // A file system that copies on write needs space even for the zeros.

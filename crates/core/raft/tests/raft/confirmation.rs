@@ -135,8 +135,47 @@ fn a_deferred_commit_index_goes_with_the_answer() {
     cluster.settle();
     assert!(cluster.commands(2).is_empty());
 
-    assert_eq!(reaction(&mut cluster, 2), [ReadIndexResp, App]);
+    assert_eq!(reaction(&mut cluster, 2), [Heartbeat, ReadIndexResp]);
     assert_eq!(cluster.commands(2), ["a"]);
     assert!(cluster.commands(3).is_empty(), "the other follower's index stays deferred");
     assert_eq!(reaction(&mut cluster, 2), [ReadIndexResp], "the index is sent once");
+}
+
+#[test]
+fn a_follower_that_has_missed_messages_gets_its_index_without_a_tick() {
+    let loses_entry = |message: &Message| message.to == MemberId(2);
+    let loses_commit = |message: &Message| message.to == MemberId(2) && message.entries.is_empty();
+
+    for is_lost in [loses_entry, loses_commit] {
+        let mut cluster = led_by_first(3);
+        cluster.propose(1, "a").unwrap();
+        for _ in 0..100 {
+            [1, 2, 3].into_iter().for_each(|id| _ = cluster.write_and_ack(id));
+            cluster.network.retain(|message| !is_lost(message));
+            if !cluster.network.is_empty() {
+                cluster.deliver(0);
+            }
+        }
+        cluster.settle();
+        assert_eq!([1, 2].map(|id| cluster.commands(id).len()), [1, 0]);
+
+        let context = cluster.read(2).unwrap();
+        cluster.settle();
+        assert_eq!(answered(&cluster, 2, &context), Some(cluster.status(1).commit));
+        assert_eq!(cluster.commands(2), ["a"]);
+    }
+}
+
+#[test]
+fn a_follower_whose_acknowledgement_is_on_its_way_gets_its_index_at_once() {
+    let mut cluster = Cluster::with(3, |config| config.lazy_commits = true);
+    cluster.on(2, |raft| raft.allow_late_commits(true));
+    cluster.elect(1);
+    cluster.member(2).hold_log = true;
+    cluster.propose(1, "a").unwrap();
+    cluster.settle();
+    assert!(cluster.status(2).commit < cluster.status(1).commit);
+
+    assert_eq!(reaction(&mut cluster, 2), [Heartbeat, ReadIndexResp, App]);
+    assert_eq!(cluster.status(2).commit, cluster.status(1).commit);
 }

@@ -71,8 +71,10 @@ impl Disk {
         &self.root
     }
 
-    /// The fields are those of the kernel's Documentation/block/stat.rst.
+    /// Writes what is cached, so that it counts for the load that has caused it, and reads the counters. Their fields are
+    /// those of the kernel's Documentation/block/stat.rst.
     pub fn counters(&self) -> Result<Counters> {
+        run(Command::new("sync").arg("--file-system").arg(&self.root))?;
         let device = fs::metadata(&self.root)?.dev();
         let path = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
         let text = fs::read_to_string(&path).with_context(|| format!("reading {path}"))?;
@@ -92,8 +94,8 @@ impl Disk {
             anyhow::Ok(began.elapsed())
         };
 
-        overwrite(0)?;
-        (0..count).map(overwrite).collect()
+        // This process serves the image, so a sync that is in progress at its exit would never end.
+        started::uninterrupted(|| overwrite(0).and_then(|_| (0..count).map(overwrite).collect()))
     }
 }
 

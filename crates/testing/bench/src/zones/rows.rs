@@ -26,6 +26,9 @@ pub const LEADER_RENEWAL: &str = "lease renewal at the leader (ms)";
 pub const LEADER_PUT: &str = "put at the leader (ms)";
 pub const LARGE_PUT: &str = "put of 5 KiB at the leader (ms)";
 
+/// The rows that run on every file system. During the first, the members also finish the writes of their start.
+pub const OF_DISKS: [&str; 2] = [LEADER_PUT, LARGE_PUT];
+
 /// In the order in which they run. The large values come last, because they replace those that the gets expect.
 pub const ROWS: [Row; 10] = [
     row(FOLLOWER_GET, Kind::Range, To::Follower),

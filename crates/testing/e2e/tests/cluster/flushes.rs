@@ -1,7 +1,9 @@
 //! A write costs a journalled disk one flush, because the log fills its blocks in advance. That takes no space.
 
 mod privileged {
-    use disk::{Allocation, Disk, OpenMode, OsDisk};
+    use disk::{
+        Allocation, Disk, LogKind, OpenMode, OsDisk, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter,
+    };
     use proto::etcdserverpb::{PutRequest, RangeRequest};
     use quorate_client::Client;
     use std::ops::Range;
@@ -71,6 +73,67 @@ mod privileged {
             assert_eq!(allocate(&disk.clone().without_sync(), "unsynced", 1 << 20), Allocation::Other, "{file_system}");
             assert_eq!(allocate(&disk, "too-large", 1 << 30), Allocation::Other, "{file_system}");
         }
+    }
+
+    fn append(writer: &mut SegmentWriter, number: u64) -> std::io::Result<()> {
+        writer.append(&[(1, &[&value(number)])])?;
+        writer.sync()
+    }
+
+    /// Writes one frame to a new segment, copies the file as a backup would, and fills the disk. XFS shares the blocks of
+    /// a copy.
+    fn copied_and_full(mounted: &SmallDisk, allocated: u64) -> (OsDisk, SegmentWriter) {
+        let disk = OsDisk::new(mounted.root()).unwrap();
+        let header = SegmentHeader { kind: LogKind::WAL, sequence: 0, chain_seed: 0 };
+        let mut writer = SegmentWriter::create(&disk, "segment", header).unwrap();
+        writer.allocate(allocated);
+        append(&mut writer, 0).unwrap();
+
+        std::fs::copy(mounted.root().join("segment"), mounted.root().join("copy")).unwrap();
+        mounted.fill();
+        (disk, writer)
+    }
+
+    fn expect_frames(disk: &OsDisk, count: u64) {
+        let mut reader = SegmentReader::open(disk, "segment", SegmentPosition::Last).unwrap();
+        let bodies = std::iter::from_fn(|| reader.next().unwrap().map(|frame| frame.body.to_vec()));
+        assert!(bodies.eq((0..count).map(value)));
+    }
+
+    #[test]
+    fn a_log_keeps_its_reserved_space_on_a_full_disk_also_after_a_copy() {
+        for file_system in ["ext4", "xfs"] {
+            let directory = testkit::Scratch::new("copied-log");
+            let mounted = SmallDisk::format(&directory, file_system);
+            let (disk, mut writer) = copied_and_full(&mounted, 8 << 20);
+
+            if let Err(error) = append(&mut writer, 1) {
+                assert!(disk::is_full(&error), "{error}");
+                // Other writers take any space that has become free before the next attempt.
+                let mut other = std::fs::File::create(mounted.root().join("other")).unwrap();
+                while std::io::Write::write_all(&mut other, &[0; 4096]).is_ok() {}
+                append(&mut writer, 1).expect(file_system);
+            }
+            (2..PUTS).for_each(|number| append(&mut writer, number).expect(file_system));
+
+            expect_frames(&disk, PUTS);
+            assert_eq!(writer.file().len().unwrap(), 8 << 20, "a shorter file would look cut");
+        }
+    }
+
+    #[test]
+    fn a_copied_segment_without_reserved_space_waits_for_free_space() {
+        let directory = testkit::Scratch::new("copied-segment");
+        let mounted = SmallDisk::format(&directory, "xfs");
+        let (disk, mut writer) = copied_and_full(&mounted, 0);
+
+        for _ in 0..2 {
+            let error = append(&mut writer, 1).unwrap_err();
+            assert!(disk::is_full(&error), "{error}");
+        }
+        mounted.free();
+        append(&mut writer, 1).unwrap();
+        expect_frames(&disk, 2);
     }
 
     #[tokio::test]
