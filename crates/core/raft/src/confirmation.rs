@@ -65,11 +65,13 @@ impl Raft {
         }
 
         // An append tells it the index. The response to a heartbeat makes the leader repeat appends that were lost.
-        if request.from != self.config.id && request.commit < commit {
-            leader.broadcast = true;
-            self.send_heartbeat(request.from);
-        }
+        let from = request.from;
+        let lacks_index = from != self.config.id && request.commit < commit;
+        leader.broadcast |= lacks_index;
         self.answer_read(request, commit);
+        if lacks_index {
+            self.send_heartbeat(from);
+        }
     }
 
     /// Answers the reads that a quorum has confirmed.

@@ -245,8 +245,8 @@ fn command() -> Command {
                 .arg(path(option("api-server", "PATH", "The program kube-apiserver, with kubectl beside it")))
                 .args([file("real", "The original etcd program"), ours_only.clone(), dir.clone()])
                 .arg(count("rounds", "3", "How many times each program is measured"))
-                .arg(times("round-trip-ms", "1,2,10", "Round trips between the members"))
-                .arg(times("flush-ms", "1,4", "Times that a flush of a disk takes"))
+                .arg(times("round-trip-ms", "1,2,10", "Round trips between the members").default_value_if("write", "true", "10"))
+                .arg(times("flush-ms", "1,4", "Times that a flush of a disk takes").default_value_if("write", "true", "4"))
                 .arg(
                     option("file-system", "NAME,...", "All loads run on the first, and single puts on the others")
                         .value_delimiter(',')

@@ -41,7 +41,7 @@ const WRITTEN: &str = "written to that disk for it (kB)";
 const KUBECTL: &str = "`kubectl get` of one object (ms)";
 const ELECTION: &str = "update of a leader election's Lease (ms)";
 
-/// The rows of the README, which has the table of the last distance on the first file system.
+/// The rows that the README has.
 const README_ROWS: [&str; 6] = [
     rows::FOLLOWER_GET,
     rows::FOLLOWER_GET_BESIDE_WRITES,
@@ -127,15 +127,12 @@ fn all_conditions(settings: &Settings) -> Vec<Conditions> {
     all
 }
 
-/// The manual has the tables of the slowest flush at the last round trip. The command prints the others.
+/// The manual gets all tables, and the README a part of the first.
 fn write_pages(results: &[(Conditions, Vec<Figure>)], source: &str) -> Result<()> {
-    let (last, _) = results.last().context("nothing was measured")?;
-    let published = || results.iter().filter(|(it, _)| (it.round_trip, it.flush) == (last.round_trip, last.flush));
-
-    let sections: Vec<String> = published().map(|(conditions, figures)| section(*conditions, figures)).collect();
+    let sections: Vec<String> = results.iter().map(|(conditions, figures)| section(*conditions, figures)).collect();
     pages::write(pages::PERFORMANCE, pages::ZONES, &format!("{}\n{source}", sections.join("\n")))?;
 
-    let (_, figures) = published().next().expect("the last table is published");
+    let (_, figures) = results.first().context("nothing was measured")?;
     let rows = README_ROWS.into_iter().map(|title| (title, cells(figures, title)[..3].to_vec()));
     pages::write(pages::README, pages::ZONES, &markdown::table(&["Quorate", "etcd", "gain"], rows))
 }

@@ -66,6 +66,8 @@ pub struct Bounds {
     pub voters: usize,
     /// If not empty, the only change is to these voters, through a joint configuration.
     pub next_voters: &'static [u64],
+    /// Whether a late request for a read can reach any member, as if it were relayed. The answer's term must then decide.
+    pub relays_reads: bool,
     /// `--pre-vote`
     pub has_pre_vote: bool,
     /// Whether member 2 has missed the first election, and begins in doubt.
@@ -90,6 +92,7 @@ const fn bounds(name: &'static str, terms: u64, budget: Budget) -> Bounds {
         members: 3,
         voters: 3,
         next_voters: &[],
+        relays_reads: false,
         has_pre_vote: false,
         begins_in_doubt: false,
         torn: &[1, 2],
@@ -123,7 +126,7 @@ pub const SHORT: &[Bounds] = &[
     bounds("transfer", 2, Budget { transfers: 1, reads: 1, ..NONE }),
     bounds("resend", 1, Budget { resends: 1, late: 1, ..WRITE }),
     bounds("change", 1, Budget { changes: 1, ..WRITE }),
-    bounds("late-answer", 1, Budget { late: 1, ..READ }),
+    Bounds { relays_reads: true, ..bounds("late-answer", 1, Budget { late: 1, ..READ }) },
     bounds("renewal", 2, RENEWAL),
 ];
 

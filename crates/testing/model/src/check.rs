@@ -105,6 +105,7 @@ fn describe(path: Path<World, Step>) -> String {
             None => String::new(),
             Some(Step::At(id, event)) => format!("{id:x}: {event:?}"),
             Some(Step::DeliverLate(position)) => format!("DeliverLate {}", summary(&world.late[position])),
+            Some(Step::Relay(position, to)) => format!("Relay to {to:x} {}", summary(&world.late[position])),
             Some(step @ (Step::Deliver(position) | Step::Delay(position) | Step::Repeat(position))) => {
                 format!("{step:?} {}", summary(&world.network[position]))
             }

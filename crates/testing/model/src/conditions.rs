@@ -227,7 +227,7 @@ pub const CONDITIONS: &[Condition] = &[
         file: CONFIRMATION,
         edit: (
             "self.answer_read(request, commit);",
-            "if let State::Leader(it) = &mut self.state { it.reads.answered(request.from, &it.reads.heartbeat_context()); } \
+            "if let State::Leader(it) = &mut self.state { it.reads.answered(from, &it.reads.heartbeat_context()); } \
              self.confirm_reads(); self.answer_read(request, commit);",
         ),
         failure: ("late-read", StaleRead),

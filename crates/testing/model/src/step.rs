@@ -25,6 +25,8 @@ pub enum Step {
     Cut,
     /// This late message arrives.
     DeliverLate(usize),
+    /// This late request for a read arrives at another member.
+    Relay(usize, MemberId),
     /// Something happens at one member.
     At(MemberId, Event),
 }
@@ -82,6 +84,11 @@ pub fn possible(world: &World, bounds: &Bounds, steps: &mut Vec<Step>) {
     }
 
     steps.extend((0..world.late.len()).map(Step::DeliverLate));
+    for (position, message) in world.late.iter().enumerate() {
+        if bounds.relays_reads && message.kind == MessageKind::ReadIndex {
+            steps.extend(world.ids().filter(|id| *id != message.to).map(|id| Step::Relay(position, id)));
+        }
+    }
     for member in world.members() {
         events_at(world, bounds, member, &mut |event| steps.push(Step::At(member.raft.id(), event)));
     }
@@ -161,6 +168,10 @@ pub fn take(world: &mut World, bounds: &Bounds, step: Step) -> Result<(), Violat
         Step::DeliverLate(position) => {
             let message = world.late.remove(position);
             world.deliver(&message)?;
+        }
+        Step::Relay(position, to) => {
+            let message = world.late.remove(position);
+            world.deliver(&Message { to, ..Message::clone(&message) })?;
         }
         Step::Deliver(position) | Step::Delay(position) | Step::Repeat(position) => {
             let message = world.network.remove(position).expect("the message is on its way");

@@ -135,7 +135,7 @@ fn a_deferred_commit_index_goes_with_the_answer() {
     cluster.settle();
     assert!(cluster.commands(2).is_empty());
 
-    assert_eq!(reaction(&mut cluster, 2), [Heartbeat, ReadIndexResp]);
+    assert_eq!(reaction(&mut cluster, 2), [ReadIndexResp, Heartbeat]);
     assert_eq!(cluster.commands(2), ["a"]);
     assert!(cluster.commands(3).is_empty(), "the other follower's index stays deferred");
     assert_eq!(reaction(&mut cluster, 2), [ReadIndexResp], "the index is sent once");
@@ -176,6 +176,6 @@ fn a_follower_whose_acknowledgement_is_on_its_way_gets_its_index_at_once() {
     cluster.settle();
     assert!(cluster.status(2).commit < cluster.status(1).commit);
 
-    assert_eq!(reaction(&mut cluster, 2), [Heartbeat, ReadIndexResp, App]);
+    assert_eq!(reaction(&mut cluster, 2), [ReadIndexResp, Heartbeat, App]);
     assert_eq!(cluster.status(2).commit, cluster.status(1).commit);
 }
