@@ -97,7 +97,7 @@ impl Local for MockLocal {
     fn hash_kv(&self, _: i64) -> Result<HashKv, String> {
         Err("the mock has no state".to_owned())
     }
-    fn keep_alive(&self, _: i64) -> BoxFuture<Result<i64, LeaseError>> {
+    fn keep_alive(&self, _: i64, _: Option<raft::Forwarder>) -> BoxFuture<Result<i64, LeaseError>> {
         Box::pin(std::future::ready(Err(LeaseError::NotFound)))
     }
     fn time_to_live(&self, _: i64, _: bool) -> BoxFuture<Result<RemainingLease, LeaseError>> {
