@@ -243,17 +243,18 @@ fn command() -> Command {
                 .about("Measures latencies between distant members with slow, journalled disks. It needs root")
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("api-server", "PATH", "The program kube-apiserver, with kubectl beside it")))
-                .args([file("real", "The original etcd program"), ours_only.clone(), dir.clone()])
+                .arg(file("real", "The original etcd program").required_unless_present("ours-only"))
+                .args([ours_only.clone(), dir.clone()])
                 .arg(count("rounds", "3", "How many times each program is measured"))
-                .arg(times("round-trip-ms", "1,2,10", "Round trips between the members").default_value_if("write", "true", "10"))
-                .arg(times("flush-ms", "1,4", "Times that a flush of a disk takes").default_value_if("write", "true", "4"))
+                .arg(times("round-trip-ms", "1,2,10", "Round trips between the members, in whole milliseconds").default_value_if("write", "true", "10"))
+                .arg(times("flush-ms", "1,4", "Times of a disk's flush, in whole milliseconds").default_value_if("write", "true", "4"))
                 .arg(
                     option("file-system", "NAME,...", "All loads run on the first, and single puts on the others")
                         .value_delimiter(',')
                         .default_value("ext4,xfs")
                         .value_parser(value_parser!(zones::FileSystem)),
                 )
-                .arg(write.requires("real").conflicts_with_all(["ours-only", "round-trip-ms", "flush-ms", "file-system"]))
+                .arg(write.help("Measure only a round trip of 10 ms and a flush of 4 ms, and write that into the documentation").conflicts_with_all(["ours-only", "round-trip-ms", "flush-ms", "file-system"]))
                 .arg(seconds.clone().default_value("2")),
         )
         .subcommand(

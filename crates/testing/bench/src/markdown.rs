@@ -57,7 +57,8 @@ fn gain(line: &Line) -> String {
 /// How many times better Quorate is. A loss is bold.
 pub fn times(gain: f64) -> String {
     match gain {
-        ..1.0 => format!("**{gain:.2}**"),
+        ..0.1 => format!("**{gain:.3}**"),
+        0.1..1.0 => format!("**{gain:.2}**"),
         1.0..2.0 => format!("{gain:.2}"),
         2.0..10.0 => format!("{gain:.1}"),
         _ => format!("{gain:.0}"),

@@ -39,7 +39,7 @@ const P99: &str = "the p99 of that put (ms)";
 const FLUSHES: &str = "flushes of a member's disk for that put";
 const WRITTEN: &str = "written to that disk for it (kB)";
 const KUBECTL: &str = "`kubectl get` of one object (ms)";
-const ELECTION: &str = "update of a leader election's Lease (ms)";
+const ELECTION: &str = "update of a Kubernetes leader election (ms)";
 
 /// The rows that the README has.
 const README_ROWS: [&str; 6] = [
@@ -88,12 +88,16 @@ struct Figure {
 /// Runs all rounds, and prints a table for each set of conditions.
 pub fn run(settings: &Settings) -> Result<bool> {
     let origin = Origin::of(settings.programs.iter().map(|(side, program)| (*side, program.as_path())))?;
-    let mut results = Vec::new();
+    for program in [&settings.api_server, &settings.api_server.with_file_name("kubectl")] {
+        ensure!(program.is_file(), "{} is missing; `cargo x bench -- zones` installs it", program.display());
+    }
 
+    let mut results = Vec::new();
     for conditions in all_conditions(settings) {
         let mut figures = Vec::new();
         for side in (1..=settings.rounds).flat_map(Side::in_round) {
             let Some((_, program)) = settings.programs.iter().find(|(of, _)| *of == side) else { continue };
+            eprintln!("measuring {}", program.display());
             let measured = measure(settings, conditions, side, program);
             figures.extend(measured.with_context(|| format!("measuring {}", program.display()))?);
         }
@@ -242,7 +246,7 @@ impl Round {
         Ok(())
     }
 
-    /// The API server uses all members in turn, so its median is that of a follower.
+    /// The API server uses all members in turn. Two of three are followers, so its median is that of a follower.
     fn time_api_server(&mut self, program: &Path) -> Result<()> {
         let mut server = ApiServer::new(program, &self.cluster.directory)?;
         server.start(&self.cluster, MEMBERS)?;

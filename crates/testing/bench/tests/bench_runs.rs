@@ -1,6 +1,11 @@
-//! Short runs of the benchmarks for Kubernetes, with Quorate and the real etcd. They check the benchmark, not the speed.
+//! Short runs of the benchmarks that need Kubernetes, with Quorate and the real etcd. They check the benchmark, not the speed.
 
 use std::process::Command;
+
+/// The number of figures in a row of a table.
+fn figures(row: &str) -> usize {
+    row.split('|').filter_map(|cell| cell.trim_matches([' ', '*']).replace(',', "").parse::<f64>().ok()).count()
+}
 
 #[test]
 fn the_model_runs_on_both_programs() {
@@ -36,8 +41,27 @@ fn the_api_server_runs_on_both_programs() {
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
 
-    let figures =
-        |row: &str| row.split('|').filter_map(|cell| cell.trim_matches([' ', '*']).parse::<f64>().ok()).count();
     assert_eq!(report.lines().filter(|row| figures(row) == 3).count(), 12, "{report}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "the data is removed");
+}
+
+mod privileged {
+    use super::*;
+
+    #[test]
+    fn zones_are_measured_on_both_programs_and_nothing_stays_mounted() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut bench = Command::new(env!("CARGO_BIN_EXE_bench"));
+        bench.args(["zones", "--rounds=1", "--seconds=1", "--round-trip-ms=2", "--flush-ms=1", "--dir"]);
+        bench.arg(directory.path()).arg("--ours").arg(testkit::our_program());
+        bench.arg("--real").arg(testkit::etcd_3_7("etcd"));
+        bench.arg("--api-server").arg(testkit::project_root().join(".cache/kubernetes/bin/kube-apiserver"));
+
+        let output = bench.output().unwrap();
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+
+        assert_eq!(report.lines().filter(|row| figures(row) >= 3).count(), 15 + 5, "on ext4 and on XFS: {report}");
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "the disks are removed");
+    }
 }

@@ -51,7 +51,7 @@ pub fn with_etcd() -> Result<()> {
     real_etcd::both()?;
     tools::kubernetes()?;
     module(WITH_ETCD)?;
-    run(command(Profile::Optimised, &[BENCH.to_owned()], &[])?, 1)
+    run(command(Profile::Optimised, &[BENCH.to_owned()], &["--skip", PRIVILEGED])?, 1)
 }
 
 /// The tests that use further programs. Some also use the real etcd.
@@ -69,7 +69,9 @@ pub fn with_tools() -> Result<()> {
 pub fn privileged() -> Result<()> {
     real_etcd::both()?;
     clients::install_patroni()?;
-    module(PRIVILEGED)
+    tools::kubernetes()?;
+    module(PRIVILEGED)?;
+    run(command(Profile::Dev, &[BENCH.to_owned()], &[PRIVILEGED])?, 1)
 }
 
 /// Comparisons of `etcdctl`, `etcdutl` and database files with those of the real etcd.
