@@ -29,7 +29,8 @@ impl Relays {
     /// Forwards the connections to one port on loopback to another. Returns the first, which may be given as 0.
     pub fn add(&self, from: u16, to: u16) -> io::Result<u16> {
         let listener = self.runtime.block_on(tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, from)))?;
-        let (port, delay) = (listener.local_addr()?.port(), self.delay);
+        let port = listener.local_addr()?.port();
+        let delay = self.delay;
 
         self.runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {

@@ -27,7 +27,8 @@ pub fn beside<T>(address: &str, keyspace: &Keyspace, work: impl FnOnce() -> Resu
 async fn write(address: &str, keyspace: &Keyspace, is_done: &AtomicBool) -> Result<()> {
     let mut wire = Wire::open(&Endpoint::new(address.to_owned(), None), Kind::Put.path()).await?;
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / PUTS_PER_SECOND);
-    let (mut body, mut number) = (Vec::new(), 0);
+    let mut body = Vec::new();
+    let mut number = 0;
 
     while !is_done.load(Ordering::Relaxed) || wire.connection.in_flight() > 0 {
         tokio::select! {

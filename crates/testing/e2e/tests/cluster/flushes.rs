@@ -48,7 +48,8 @@ mod privileged {
     async fn a_put_of_more_than_a_block_takes_one_flush() {
         for file_system in ["ext4", "xfs"] {
             let (cluster, disk) = start(file_system).await;
-            let (before, began) = (disk.flushes(), Instant::now());
+            let before = disk.flushes();
+            let began = Instant::now();
             put_all(&cluster.client(), 0..PUTS).await;
 
             let flushes = disk.flushes() - before;
