@@ -374,14 +374,14 @@ impl Core {
         self.update_leader();
 
         self.pacer.finish(self.now, self.finished());
-        if self.deadline().is_none() {
+        if self.proposals_deadline().is_none() {
             self.propose_waiting(outputs);
         }
         self.pacer.begin(self.now, self.raft.commit(), self.raft.last_index());
 
         let before = outputs.reads.len();
         self.reads.confirm_forwarded(&self.raft, &mut outputs.reads);
-        self.reads.start(&mut self.raft, self.ticks);
+        self.reads.start(&mut self.raft, self.ticks, self.now);
 
         self.raft.take(&mut self.output);
         let raft::Output { messages, appends, committed, restore, reads, fetches, .. } = &mut self.output;
@@ -494,8 +494,12 @@ impl Core {
         self.raft.has_deferred_commits()
     }
 
-    /// While proposals gather behind a round, the time at which the driver must step [`Input::Time`].
+    /// While proposals or reads gather behind a round, the time at which the driver must step [`Input::Time`].
     pub fn deadline(&self) -> Option<Duration> {
+        self.proposals_deadline().into_iter().chain(self.reads.deadline).min()
+    }
+
+    fn proposals_deadline(&self) -> Option<Duration> {
         let bounds = self.config.bounds;
         let bytes = self.proposals.waiting_bytes() + self.forwarded.bytes();
         let may_grow = self.proposals.waiting() < GATHERED_MAX.min(bounds.held)

@@ -9,9 +9,14 @@ use crate::ids::{IdGenerator, Index, MemberId, ReadId};
 use bytes::Bytes;
 use raft::{Forwarder, Raft};
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
+/// This many concurrent rounds begin at once. Further reads gather, because a round costs more than a read.
+const EAGER_ROUNDS_MAX: usize = 4;
+/// Reads gather for at most this long after the newest round. Between distant members, the end of a round is far away.
+const ROUND_INTERVAL: Duration = Duration::from_micros(500);
 /// The maximum number of concurrent rounds, without the overdue ones.
-const ROUNDS_MAX: usize = 4;
+const ROUNDS_MAX: usize = 256;
 
 /// A pending read.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +39,10 @@ pub(super) struct Reads {
     any_as_leader: bool,
     /// Oldest first.
     rounds: VecDeque<Round>,
+    /// The time at which the newest round began.
+    last_start: Duration,
+    /// While reads gather, the time at which their round begins.
+    pub deadline: Option<Duration>,
     /// Index that must be applied → reads.
     confirmed: BTreeMap<Index, Vec<Waiting>>,
     pub failed: Vec<(ReadId, Rejection)>,
@@ -57,6 +66,8 @@ impl Reads {
             waiting: Vec::new(),
             any_as_leader: false,
             rounds: VecDeque::new(),
+            last_start: Duration::ZERO,
+            deadline: None,
             confirmed: BTreeMap::new(),
             failed: Vec::new(),
             lost: 0,
@@ -110,18 +121,27 @@ impl Reads {
     }
 
     /// Starts a round for all queued reads, or because the newest round is overdue. Without a leader they stay queued.
-    pub fn start(&mut self, raft: &mut Raft, now_ticks: u64) {
-        let is_recent = |round: &&Round| now_ticks - round.started < u64::from(self.retry_ticks);
-        let recent = self.rounds.iter().rev().take_while(is_recent).count();
+    pub fn start(&mut self, raft: &mut Raft, now_ticks: u64, now: Duration) {
+        self.deadline = None;
+        let is_old = |round: &Round| now_ticks - round.started >= u64::from(self.retry_ticks);
+        let recent = self.rounds.len() - self.rounds.partition_point(is_old);
         let is_overdue = recent == 0 && !self.rounds.is_empty();
         if (self.waiting.is_empty() && !is_overdue) || recent >= ROUNDS_MAX || raft.leader_id() == MemberId::NONE {
             return;
         }
+
+        let due = self.last_start + ROUND_INTERVAL;
+        if recent >= EAGER_ROUNDS_MAX && now < due {
+            self.deadline = Some(due);
+            return;
+        }
+
         let number = self.numbers.next_id();
         if raft.read(Bytes::copy_from_slice(&number.to_be_bytes())).is_err() {
             return;
         }
         self.rounds.push_back(Round { number, reads: std::mem::take(&mut self.waiting), started: now_ticks });
+        self.last_start = now;
     }
 
     /// Completes a round and all earlier ones. Reads that only confirm the leader move to `ready`; others wait for `index`.

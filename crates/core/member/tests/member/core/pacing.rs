@@ -1,4 +1,4 @@
-//! Proposals gather behind the round in flight, but only while load makes rounds long.
+//! Proposals gather behind the round in flight, but only while load makes rounds long. Reads gather only briefly.
 
 use super::harness::*;
 use member::core::{Input, Proposal};
@@ -29,6 +29,11 @@ fn forward(cluster: &mut Cluster, id: u64) {
 fn rounds(cluster: &mut Cluster) -> Vec<usize> {
     let appends = cluster.at(1).sent.iter().filter(|it| it.kind == MessageKind::App && it.to == MemberId(2));
     appends.map(|it| it.entries.len()).collect()
+}
+
+/// The number of undelivered read rounds of member 2.
+fn read_rounds(cluster: &mut Cluster) -> usize {
+    cluster.at(2).sent.iter().filter(|it| it.kind == MessageKind::ReadIndex).count()
 }
 
 #[test]
@@ -99,6 +104,44 @@ fn a_large_proposal_ends_the_wait() {
     (1..=3).for_each(|id| cluster.at(1).propose(id));
     cluster.at(1).step(Input::Propose(Proposal { data: vec![0; 512 << 10].into(), ..proposal(4) }));
     assert_eq!(rounds(&mut cluster), [1, 1, 2]);
+}
+
+#[test]
+fn a_burst_of_reads_waits_briefly_and_not_for_the_end_of_a_round() {
+    let (mut cluster, now) = measured(20, 20);
+    cluster.at(2).step(Input::Time(now));
+    (1..=50).for_each(|id| cluster.at(2).read(id));
+    assert_eq!(read_rounds(&mut cluster), 4);
+
+    let deadline = now + Duration::from_micros(500);
+    assert_eq!(cluster.at(2).core.deadline(), Some(deadline));
+    cluster.at(2).step(Input::Time(deadline));
+    assert_eq!((read_rounds(&mut cluster), cluster.at(2).core.deadline()), (5, None));
+
+    cluster.deliver();
+    assert_eq!(cluster.at(2).reads, (1..=50).collect::<Vec<_>>());
+}
+
+#[test]
+fn the_read_rounds_in_flight_are_bounded() {
+    let mut cluster = Cluster::with_leader(3);
+    for id in 1..=300 {
+        cluster.at(2).step(Input::Time(Duration::from_millis(id)));
+        cluster.at(2).read(id);
+    }
+    assert_eq!((read_rounds(&mut cluster), cluster.at(2).core.deadline()), (256, None));
+
+    cluster.deliver();
+    assert_eq!(cluster.at(2).reads.len(), 300);
+}
+
+#[test]
+fn gathered_reads_delay_no_proposal() {
+    let mut cluster = Cluster::with_leader(3);
+    (1..=5).for_each(|id| cluster.at(1).read(id));
+    cluster.at(1).propose(1);
+    assert!(cluster.at(1).core.deadline().is_some());
+    assert_eq!(rounds(&mut cluster), [1]);
 }
 
 #[test]
