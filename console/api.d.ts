@@ -181,7 +181,7 @@ type Plan = {
 
   /** Of an undo: the number of keys that another client has changed since. */
   changed_since?: number;
-  is_too_large?: boolean;
+  needs_etcdctl?: boolean;
 };
 
 /** The response of each call. */
@@ -192,7 +192,7 @@ type Responses = {
   "auth/status": { enabled?: boolean };
   "auth/user/get": { roles?: string[] };
   "auth/user/list": { users?: string[] };
-  check: { broken_json: string | null };
+  check: { broken_json: string | null; ownership: string | null };
   decode: Decoding;
   "inspect/activity": Activity;
   "inspect/survey": Survey;

@@ -1,6 +1,7 @@
 // Creating, editing, deleting and reverting keys, also against concurrent changes.
 
 import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { confirm, follow, press, region, sees, setUp } from "./browser.js";
 
@@ -184,4 +185,27 @@ test("valid JSON over JSON, and broken JSON over text, are saved at once", async
     await confirm(page, "Save");
     assert.equal((await cluster.get(key))?.bytes.toString(), after);
   }
+});
+
+test("an object of Kubernetes gets an owner only after a warning, and not from an undo", async (t) => {
+  const metadata = { ownerReferences: [{ kind: "Job", name: "report", uid: "1" }] };
+  const pod = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata });
+  await cluster.put("/owned", pod);
+  const page = await open(t, "key?name=/owned");
+  await press(page, "Delete");
+  await confirm(page, "Delete");
+
+  await press(page, "Undo");
+  await sees(page, "/owned gets the owner Job report");
+  const download = page.waitForEvent("download");
+  await press(page, "Save record");
+  assert.match(await readFile(await (await download).path(), "utf8"), /^begin .*\nkey L293bmVk\nwrote \d+\n/);
+
+  const history = await open(t, "key?name=/owned&tab=history");
+  await press(history, "Restore the deleted value");
+  await press(history, "Revert");
+  await sees(history, "/owned gets the owner Job report");
+  assert.equal(await cluster.get("/owned"), undefined);
+  await confirm(history, "Revert");
+  assert.equal((await cluster.get("/owned"))?.text, pod);
 });

@@ -50,10 +50,10 @@ export const undoButton = (change, signal) => button("Undo", () => openUndo(chan
 function openUndo(undone, signal) {
   const { action, subject, key, record } = undone;
   /** @param {Plan} refused */
-  const explainRefusal = ({ refusal, is_too_large }) => [
+  const explainRefusal = ({ refusal, needs_etcdctl }) => [
     `This cannot be undone: ${visible(refusal ?? "")}. `,
-    is_too_large && "Save its record, and give that to etcdctl revert --record. ",
-    is_too_large && button("Save record", () => saveFile("undo.txt", record)),
+    needs_etcdctl && "Save its record, and give that to etcdctl revert --record. ",
+    needs_etcdctl && button("Save record", () => saveFile("undo.txt", record)),
   ];
   const { content, refresh, submit } = planPanel({
     action: "Undo",

@@ -4,7 +4,7 @@ import { recordWrite } from "../changes/recent.js";
 import { announce } from "../changes/undo.js";
 import { hasEnded } from "../leases/lease.js";
 import { call } from "../lib/api.js";
-import { decode, escapeKey, parseEscaped, prefixRange } from "../lib/bytes.js";
+import { decode, escapeKey, parseEscaped, prefixRange, visible } from "../lib/bytes.js";
 import { field, openDialog, option } from "../lib/dialog.js";
 import { h, show } from "../lib/dom.js";
 import { count, number, plural } from "../lib/format.js";
@@ -38,9 +38,15 @@ async function change(key, expected, value, destination) {
   return { succeeded: response.succeeded, current: response.responses?.[0].response_range?.kvs?.[0] };
 }
 
-/** @param {KeyValue} kv @param {Bytes} value */
-async function jsonWarning({ key, value: before }, value) {
-  const { broken_json } = await call("check", { key, before, value: btoa(value) });
+/** @param {Bytes} key @param {KeyValue | undefined} current @param {Bytes} value */
+async function valueWarning(key, current, value) {
+  const { broken_json, ownership } = await call("check", {
+    key: btoa(key),
+    before: current?.value,
+    value: btoa(value),
+  });
+  if (ownership)
+    return notice("warn", h("strong", `${visible(ownership)}. `), "Nothing was written. Confirm again to write it.");
   if (!broken_json) return undefined;
   return notice(
     "warn",
@@ -73,12 +79,12 @@ async function leaseWarning(seen, current) {
  */
 function guarded(key, seen, value, destination) {
   let expected = seen;
-  /** The broken JSON about which the user was warned. @type {Bytes | undefined} */
+  /** The value about which the user was warned. @type {Bytes | undefined} */
   let warned;
 
   async function submit() {
     const wanted = value();
-    const warning = expected && wanted !== undefined && wanted !== warned && (await jsonWarning(expected, wanted));
+    const warning = wanted !== undefined && wanted !== warned && (await valueWarning(key, expected, wanted));
     if (warning) {
       warned = wanted;
       return warning;

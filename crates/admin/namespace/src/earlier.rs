@@ -125,7 +125,7 @@ fn replay(layout: &Layout, state: Vec<KeyValue>, versions: Vec<KeyValue>) -> Vec
             // No owner can bring their content back.
             "secrets" | "persistentvolumeclaims" => false,
             // The owner has discarded it, will replace it, or is named itself.
-            _ => object.owners().iter().any(|owner| uids.contains(owner.uid)),
+            _ => k8s::owners(&object.json).iter().any(|owner| uids.contains(owner.uid)),
         };
         if is_routine || is_transient(object, &selecting) {
             ends.remove(&object.kv.key[..]);

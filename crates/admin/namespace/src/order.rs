@@ -14,10 +14,11 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
+use k8s::Owner;
 use past::Change;
 
 use crate::layout::NAMESPACES;
-use crate::stored::{Owner, Stored, text};
+use crate::stored::{Stored, text};
 
 /// Longer chains of owners, and cycles, end at this level.
 const LEVELS_MAX: usize = 16;
@@ -51,7 +52,7 @@ pub fn owners(objects: &[Stored]) -> Vec<Vec<(Owner<'_>, Option<usize>)>> {
     for object in objects {
         // A cluster-scoped object cannot be owned by one in a namespace.
         let is_namespaced = object.resource != NAMESPACES;
-        let found = object.owners().into_iter().map(|owner| (find(&owner).filter(|_| is_namespaced), owner));
+        let found = k8s::owners(&object.json).into_iter().map(|owner| (find(&owner).filter(|_| is_namespaced), owner));
         all.push(found.map(|(at, owner)| (owner, at)).collect());
     }
     all

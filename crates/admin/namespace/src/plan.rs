@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use k8s::Owner;
+
 use crate::earlier::Earlier;
 use crate::layout::{NAMESPACES, SERVICES};
 use crate::order::{self, Stage, Write};
 use crate::outside::Outside;
-use crate::stored::{Owner, Stored, is_terminating};
+use crate::stored::{Stored, is_terminating};
 use crate::transient::{has_finished, is_transient, selecting_services};
 
 /// What a restore would do. Objects are named as for kubectl, such as `deployments/web`.

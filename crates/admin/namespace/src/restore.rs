@@ -95,7 +95,7 @@ impl Restore {
                 sleep(pause).await;
             }
             for txn in stage {
-                let mut unrecorded = drop;
+                let mut unrecorded = |_| Ok(());
                 let (result, ()) = tokio::join!(self.writer.write(txn, progress, &mut unrecorded), sleep(TXN_INTERVAL));
                 result?;
             }

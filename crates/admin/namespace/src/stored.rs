@@ -6,8 +6,6 @@ use serde_json::Value;
 
 use crate::layout::{ENDPOINTS, Layout, NAMESPACES, SERVICES};
 
-/// The token controller deletes a Secret with this annotation if the ServiceAccount is missing.
-const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 /// The fields of `metadata` that the API server sets.
 const GENERATED: [&str; 6] = ["uid", "creationTimestamp", "generation", "resourceVersion", "selfLink", "managedFields"];
 /// The resources whose `spec` or `status` is examined.
@@ -19,18 +17,11 @@ pub struct Stored {
     /// As in the key, such as `pods` or `example.com/widgets`.
     pub resource: String,
     pub name: String,
-    /// Null if the value cannot be decoded. Unless the resource is [`EXAMINED`], it has only `apiVersion` and
-    /// `metadata`, because a decoded object takes many times its size in memory.
+    /// Null if the value cannot be decoded. Unless the resource is [`EXAMINED`], it has only `apiVersion`, `kind`
+    /// and `metadata`, because a decoded object takes many times its size in memory.
     pub json: Value,
     /// See [`encryption_of`].
     pub encryption: Option<String>,
-}
-
-/// An object without which another one is deleted.
-pub struct Owner<'a> {
-    pub kind: &'a str,
-    pub name: &'a str,
-    pub uid: &'a str,
 }
 
 impl Stored {
@@ -42,7 +33,7 @@ impl Stored {
             let (encryption, mut json) = (encryption_of(&decoded), json_of(&decoded));
             remove(json.get_mut("metadata"), &["managedFields"]);
             if let Some(object) = json.as_object_mut().filter(|_| !EXAMINED.contains(&resource.as_str())) {
-                object.retain(|name, _| name == "apiVersion" || name == "metadata");
+                object.retain(|name, _| matches!(name.as_str(), "apiVersion" | "kind" | "metadata"));
             }
             // Another cluster may have its prefix below this one.
             let belongs =
@@ -70,19 +61,6 @@ impl Stored {
 
     pub fn uid(&self) -> Option<&str> {
         self.json["metadata"]["uid"].as_str()
-    }
-
-    pub fn owners(&self) -> Vec<Owner<'_>> {
-        let metadata = &self.json["metadata"];
-        let references = items(&metadata["ownerReferences"]).iter();
-        let mut owners: Vec<_> = references
-            .map(|owner| Owner { kind: text(&owner["kind"]), name: text(&owner["name"]), uid: text(&owner["uid"]) })
-            .collect();
-        if let ("secrets", Some(uid)) = (self.resource.as_str(), metadata["annotations"][ACCOUNT_UID].as_str()) {
-            let name = text(&metadata["annotations"]["kubernetes.io/service-account.name"]);
-            owners.push(Owner { kind: "ServiceAccount", name, uid });
-        }
-        owners
     }
 
     /// Whether both are versions of one object. A deleted object that is created again is another one.

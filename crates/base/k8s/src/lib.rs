@@ -4,6 +4,7 @@
 //! and memory. It never encodes an object: what is decoded cannot be written back.
 
 mod mask;
+mod owner;
 mod schema;
 #[cfg(test)]
 mod tests;
@@ -12,6 +13,8 @@ pub mod yaml;
 
 use memchr::memmem;
 use serde_json::Value;
+
+pub use owner::{Owner, owners};
 
 /// Longer values are not decoded. The API server accepts no longer request.
 const VALUE_BYTES_MAX: usize = 3 << 20;

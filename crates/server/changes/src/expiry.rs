@@ -51,7 +51,7 @@ pub fn drop_ended_ttls(changes: &mut Vec<Change>, is_prefix: bool) -> u64 {
         }
         nodes += 1;
         let current = change.before.as_ref();
-        if let Some(record) = ended.filter(|_| !is_prefix) {
+        if !is_prefix && let Some(record) = ended {
             let expires = current.and_then(|kv| Record::decode(&kv.value)?.expires);
             old.value = Record { expires, ..record }.encode();
             return current.is_none_or(|kv| (&kv.value, kv.lease) != (&old.value, old.lease));

@@ -33,7 +33,7 @@ pub enum Refusal {
     /// A tool has dropped the tag of a binary value.
     #[error("the new value of {} is the base64 of its current one. Write !!binary before it", name(.0))]
     Base64(Bytes),
-    /// An editor would alter bytes that nobody has touched.
+    /// An editor would alter bytes that the user has not touched.
     #[error("the value of {} is binary or has mixed line ends, which an editor would change", name(.0))]
     NotText(Bytes),
 }

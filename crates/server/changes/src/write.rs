@@ -2,6 +2,7 @@
 //!
 //! Each write is guarded by the revision that the preview has shown, so no concurrent change is overwritten.
 
+use std::io;
 use std::iter::Peekable;
 use std::ops::RangeInclusive;
 
@@ -67,6 +68,14 @@ pub enum WriteError {
     Refused {
         /// The refusal.
         source: quorate_client::Error,
+        /// The changes that were made.
+        done: String,
+    },
+    /// The record for an undo cannot be continued, so the next txn was not sent.
+    #[error("{source}; {done}")]
+    Unrecorded {
+        /// The failure.
+        source: io::Error,
         /// The changes that were made.
         done: String,
     },
@@ -259,23 +268,27 @@ impl Writer {
     }
 
     /// Makes changes in their order, in as few txns as possible. `progress` gets a text before each txn, and `record`
-    /// gets the lines about it.
+    /// gets the lines about it. A txn is sent only after its line is recorded.
     pub async fn write(
         &mut self,
         mut changes: &[Change],
         progress: &dyn Fn(String),
-        record: &mut dyn FnMut(Line),
+        record: &mut dyn FnMut(Line) -> io::Result<()>,
     ) -> Result<(), WriteError> {
         while !changes.is_empty() {
             let (batch, rest) = changes.split_at(self.batch(&mut changes.iter().cloned().peekable()).len());
             let done = format!("{} {}", grouped(self.applied as u64), self.of_all);
             progress(done.clone());
 
-            record(Line::sent(batch));
+            if let Err(source) = record(Line::sent(batch)) {
+                return Err(WriteError::Unrecorded { source, done });
+            }
+
+            // If the outcome is not recorded, an undo finds it in the history.
             let refusal = match self.client.txn(self.txn(batch)).await {
                 Ok(response) if response.succeeded => {
                     let revision = response.header.unwrap_or_default().revision;
-                    record(Line::Applied(revision));
+                    drop(record(Line::Applied(revision)));
                     self.applied += batch.len();
                     self.txns += 1;
                     self.revisions = Some(self.revisions().map_or(revision, |it| *it.start())..=revision);
@@ -287,7 +300,7 @@ impl Writer {
                 Err(source) => return Err(WriteError::Uncertain { source, done }),
             };
 
-            record(Line::Failed);
+            drop(record(Line::Failed));
             match refusal {
                 None => return Err(WriteError::Conflict { done }),
                 // The server has lower limits.

@@ -1,11 +1,12 @@
 //! Makes the changes that `load`, `revert` or `edit` has planned, and finds the command that undoes exactly those.
 
+use std::io;
 use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use changes::guards::{Refusal, ends_inside_name};
-use changes::{Change, Line, Reach, Region, Rehearsal, Scope, WriteError, Writer};
+use changes::{Change, Line, Reach, Region, Rehearsal, Risk, Scope, WriteError, Writer};
 use clap::ArgMatches;
 use cmdline::confirm::DRY_RUN;
 use cmdline::fail::{Exit, Failure, Result};
@@ -15,6 +16,7 @@ use cmdline::progress::Progress;
 use quorate_client::Client;
 use syntax::{shell_bytes, shell_operand};
 
+use super::confirm::interrupted;
 use super::journal::Journal;
 use crate::advice;
 
@@ -22,9 +24,40 @@ use crate::advice;
 pub const PARTIAL_NAME: Flag =
     Flag::switch("partial-name", "Let a prefix that ends inside a name, such as /app, also reach /app-dev/");
 
+/// See [`changes::Ownership`].
+pub const IGNORE_OWNERS: Flag =
+    Flag::switch("ignore-owners", "Also write objects of Kubernetes that get an owner or another UID");
+
 /// A dry run tries every txn that the real one would send.
 pub fn rehearsal(matches: &ArgMatches) -> Rehearsal {
     if DRY_RUN.is_on(matches) { Rehearsal::All } else { Rehearsal::Samples }
+}
+
+/// Fails if the real run must not begin, or would be refused. `again` is the advice after a conflict.
+pub async fn rehearse(
+    writer: &mut Writer,
+    changes: impl DoubleEndedIterator<Item = Change> + Clone,
+    ownership: std::result::Result<(), Risk>,
+    again: &str,
+    matches: &ArgMatches,
+) -> Result<()> {
+    if !IGNORE_OWNERS.is_on(matches)
+        && let Err(risk) = ownership
+    {
+        let remedy = "Use `etcdctl restore-namespace`, which checks the owners. If you have checked them, or no \
+                      controller is running, add --ignore-owners";
+        return Err(Failure::new(Exit::Error, format!("{risk}; nothing was changed. {remedy}")));
+    }
+
+    writer.rehearse(changes.clone(), rehearsal(matches)).await.map_err(|error| interrupted(&error, again))?;
+    if !writer.is_atomic(changes) {
+        Journal::rehearse().map_err(unrecorded)?;
+    }
+    Ok(())
+}
+
+fn unrecorded(error: io::Error) -> Failure {
+    Failure::new(Exit::Error, format!("nothing was changed: {error}"))
 }
 
 /// The writes of one command.
@@ -55,11 +88,10 @@ impl Run {
     ) -> Result<std::result::Result<(), WriteError>> {
         let Run { client, writer, journal, .. } = self;
         let reach = Reach::of(client, changes.clone().map(|change| change.key().clone())).await?;
-        reach.lines().for_each(|line| journal.add(line));
-        if !writer.is_atomic(changes.clone())
-            && let Some(path) = journal.save()
-        {
+        reach.lines().try_for_each(|line| journal.add(line)).map_err(unrecorded)?;
+        if !writer.is_atomic(changes.clone()) {
             // The process may be killed before it can report anything.
+            let path = journal.save().map_err(unrecorded)?;
             out::error_line(format_args!("If this is interrupted, repeat it, or undo it with `{}`.", by_record(path)));
         }
 
@@ -81,20 +113,21 @@ impl Run {
     pub fn end(&mut self, is_complete: bool) -> Option<String> {
         let revisions = self.writer.revisions();
         if is_complete {
-            self.journal.add(Line::Complete);
+            // Without this line, a repetition within an hour shares the undo.
+            drop(self.journal.add(Line::Complete));
         } else if revisions.is_some() {
             // The repetition continues it.
-            self.journal.save();
+            drop(self.journal.save());
         }
 
         let is_exact = !self.journal.is_continued && !self.is_uncertain && self.writer.was_alone();
         let by_revisions =
             |it: RangeInclusive<i64>| by_revisions(&self.regions, it.start() - 1, *it.end(), self.creates_keys);
         match (is_exact, revisions) {
-            (false, _) => self.journal.save().map(by_record),
+            (false, _) => self.journal.save().inspect_err(|error| out::warning(&error.to_string())).ok().map(by_record),
             // Each region would need a command of its own.
             (true, Some(revisions)) if self.regions.len() > 1 => {
-                Some(self.journal.save().map_or_else(|| by_revisions(revisions), by_record))
+                Some(self.journal.save().map_or_else(|_| by_revisions(revisions), by_record))
             }
             (true, revisions) => revisions.map(by_revisions),
         }

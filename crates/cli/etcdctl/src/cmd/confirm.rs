@@ -40,7 +40,9 @@ pub fn again(matches: &ArgMatches, revision: i64) -> String {
 pub fn interrupted(error: &WriteError, again: &str) -> Failure {
     match error {
         WriteError::Conflict { .. } => Failure::new(Exit::Error, format!("{error}. {again}")),
-        WriteError::Refused { .. } | WriteError::Quota { .. } => Failure::new(Exit::Error, error),
+        WriteError::Refused { .. } | WriteError::Quota { .. } | WriteError::Unrecorded { .. } => {
+            Failure::new(Exit::Error, error)
+        }
         WriteError::Rehearsal { source, .. } => Failure::new(Exit::Error, error).caused_by(source),
         WriteError::Uncertain { source, .. } => {
             Failure::new(Exit::Error, format!("{error}. {again}")).caused_by(source)

@@ -176,7 +176,9 @@ async fn write(session: &Session, current: KeyValue, value: &[u8]) -> Result<Opt
             Err(Failure::new(Exit::Error, "the key was changed or deleted during the edit, so nothing was written"))
         }
         Err(WriteError::Refused { source, .. }) => Err(source.into()),
-        Err(error @ (WriteError::Rehearsal { .. } | WriteError::Quota { .. })) => Err(Failure::new(Exit::Error, error)),
+        Err(error @ (WriteError::Rehearsal { .. } | WriteError::Quota { .. } | WriteError::Unrecorded { .. })) => {
+            Err(Failure::new(Exit::Error, error))
+        }
         Err(WriteError::Uncertain { source, .. }) => {
             let undo = undo.map(|command| format!(", which `{command}` undoes")).unwrap_or_default();
             Err(Failure::new(Exit::Error, format!("{source}; the value may have been written{undo}"))

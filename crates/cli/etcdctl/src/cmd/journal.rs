@@ -1,5 +1,6 @@
 //! Keeps the record of a run in a file, so that it can be undone after the process was killed, or after a repetition.
 
+use std::fmt::Display;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -7,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use changes::{Line, Record, Undo};
-use cmdline::out;
 use quorate_client::Client;
 
 /// A digest can confirm a guess at a value.
@@ -31,7 +31,8 @@ enum Storage {
     Memory(String),
     /// It is locked, so no other run continues it meanwhile.
     File(File, PathBuf),
-    Failed,
+    /// The file may end with a part of a line, so nothing can follow.
+    Torn(PathBuf, String),
 }
 
 impl Journal {
@@ -52,39 +53,51 @@ impl Journal {
         Journal { name, storage: Storage::Memory(String::new()), is_continued: false }
     }
 
-    pub fn add(&mut self, line: Line) {
+    /// After one failure, all later lines fail too.
+    pub fn add(&mut self, line: Line) -> io::Result<()> {
         match &mut self.storage {
             Storage::Memory(text) => *text += &line.to_string(),
-            Storage::File(file, _) => {
+            Storage::File(file, path) => {
                 if let Err(error) = file.write_all(line.to_string().as_bytes()) {
-                    self.fail(&error);
+                    self.storage = Storage::Torn(path.clone(), error.to_string());
                 }
             }
-            Storage::Failed => {}
+            Storage::Torn(..) => {}
+        }
+
+        match &self.storage {
+            Storage::Torn(_, cause) => Err(unwritable(cause)),
+            Storage::Memory(_) | Storage::File(..) => Ok(()),
         }
     }
 
-    /// Moves the record to a file, which also gets the later lines. Returns its path, unless that has failed.
-    pub fn save(&mut self) -> Option<&Path> {
+    /// Moves the record to a file, which also gets the later lines. Returns its path.
+    pub fn save(&mut self) -> io::Result<&Path> {
         if let Storage::Memory(text) = &self.storage {
-            match create(&self.name, text) {
-                Ok(storage) => self.storage = storage,
-                Err(error) => self.fail(&error),
-            }
+            self.storage = create(&self.name, text).map_err(unwritable)?;
         }
         match &self.storage {
-            Storage::File(_, path) => Some(path),
-            _ => None,
+            Storage::File(_, path) | Storage::Torn(path, _) => Ok(path),
+            Storage::Memory(_) => unreachable!("the record was moved to a file"),
         }
     }
 
-    fn fail(&mut self, error: &io::Error) {
-        out::warning(&format!(
-            "cannot write the record for an undo: {error}. Without it, there is none if this is interrupted or others \
-             write meanwhile. Set XDG_STATE_HOME to a directory that can be written"
-        ));
-        self.storage = Storage::Failed;
+    /// Fails if no record can be created.
+    pub fn rehearse() -> io::Result<()> {
+        create_directory().and_then(tempfile::tempfile_in).map(drop).map_err(unwritable)
     }
+}
+
+fn unwritable(cause: impl Display) -> io::Error {
+    io::Error::other(format!(
+        "cannot write the record for an undo: {cause}. Set XDG_STATE_HOME to a directory that can be written"
+    ))
+}
+
+fn create_directory() -> io::Result<PathBuf> {
+    let directory = directory()?;
+    DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&directory)?;
+    Ok(directory)
 }
 
 fn directory() -> io::Result<PathBuf> {
@@ -116,9 +129,7 @@ fn create(name: &str, text: &str) -> io::Result<Storage> {
     // A record that remains does no harm.
     files().filter(|path| age(path) > AGE_MAX).for_each(|path| drop(fs::remove_file(path)));
 
-    let directory = directory()?;
-    DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&directory)?;
-    let path = directory.join(format!("{name}{:08x}", fastrand::u32(..)));
+    let path = create_directory()?.join(format!("{name}{:08x}", fastrand::u32(..)));
     let mut file = OpenOptions::new().append(true).create_new(true).mode(FILE_MODE).open(&path)?;
     file.try_lock()?;
     file.write_all(text.as_bytes())?;

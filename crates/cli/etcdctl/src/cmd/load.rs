@@ -19,7 +19,7 @@ use quorate_client::Client;
 use syntax::go::number::parse_int;
 
 use self::report::Preview;
-use super::apply::{PARTIAL_NAME, Run, refused, rehearsal};
+use super::apply::{IGNORE_OWNERS, PARTIAL_NAME, Run, refused, rehearse};
 use super::confirm::{REPEAT, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
@@ -60,6 +60,7 @@ with --lease. The lease of an existing key never changes.
         SOURCE_PREFIX,
         PRUNE,
         PARTIAL_NAME,
+        IGNORE_OWNERS,
         LEASED,
         LEASE,
         DRY_RUN,
@@ -99,7 +100,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     })?;
     let warnings = v2_nodes::warnings(&client, &plan.nodes).await?;
     let mut writer = Writer::new(client.clone(), plan.len(), "loaded");
-    let rehearsed = writer.rehearse(plan.changes(), rehearsal(matches)).await;
+    let rehearsed = rehearse(&mut writer, plan.changes(), plan.ownership.check(), REPEAT, matches).await;
     let is_atomic = writer.is_atomic(plan.changes());
     drop(progress);
 
@@ -112,7 +113,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         false => report::outcome(writer, undo),
     };
     if is_dry || rehearsed.is_err() {
-        return rehearsed.map_err(|error| interrupted(&error, REPEAT)).and(report(&writer, None));
+        return rehearsed.and(report(&writer, None));
     }
 
     let mut run = Run::begin(client.clone(), writer, input.identity()).await;

@@ -1,11 +1,14 @@
-//! `/console/api/decode`: shows the Kubernetes objects of a key as YAML. `/check` finds broken JSON.
+//! `/console/api/decode`: shows the Kubernetes objects of a key as YAML. `/check` finds broken JSON, and
+//! changes of [ownership](Ownership).
 //!
 //! The page sends values that it has read, because old ones may be compacted by now. The caller must still be allowed
 //! to read the key.
 
 use super::conversion::{Base64, Result};
 use changes::guards::{broken_json, is_binary_object};
+use changes::{Change, Ownership};
 use k8s::{Decoded, Secrets, View};
+use proto::mvccpb::KeyValue;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -16,8 +19,7 @@ pub(super) const CHECK: &str = "/check";
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Arguments {
-    #[serde(rename = "key")]
-    _key: String,
+    key: Base64,
     /// The earlier side of a diff.
     before: Base64,
     value: Base64,
@@ -43,8 +45,13 @@ pub(super) fn decode(body: &[u8]) -> Result<String> {
 }
 
 pub(super) fn check(body: &[u8]) -> Result<String> {
-    let Arguments { before: Base64(before), value: Base64(value), .. } = serde_json::from_slice(body)?;
-    Ok(json!({ "broken_json": broken_json(&before, &value) }).to_string())
+    let Arguments { key, before, value, .. } = serde_json::from_slice(body)?;
+    let broken_json = broken_json(&before.0, &value.0);
+
+    let version =
+        |Base64(value)| Some(KeyValue { key: key.0.clone().into(), value: value.into(), ..KeyValue::default() });
+    let ownership = Ownership::check_all(&[Change { before: version(before), after: version(value) }]);
+    Ok(json!({ "broken_json": broken_json, "ownership": ownership.err().map(|risk| risk.to_string()) }).to_string())
 }
 
 fn identity(decoded: &Decoded) -> Value {

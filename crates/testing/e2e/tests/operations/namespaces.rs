@@ -34,7 +34,8 @@ impl Registry {
     /// Completes an object and stores it. Its UID defaults to its path.
     async fn store(&self, path: &str, mut object: Value) -> i64 {
         let mut segments = path.rsplit('/');
-        (object["kind"], object["apiVersion"]) = (json!("Example"), json!("example.com/v1"));
+        let kind = if path.starts_with("secrets/") { "Secret" } else { "Example" };
+        (object["kind"], object["apiVersion"]) = (json!(kind), json!("example.com/v1"));
         let metadata = &mut object["metadata"];
         (metadata["name"], metadata["namespace"]) = (json!(segments.next()), json!(segments.next()));
         if metadata["uid"].is_null() {

@@ -97,6 +97,32 @@ fn a_deleted_namespace_returns_stays_and_has_its_number_of_pods() {
     assert_eq!(revisions(&node, "shop-2"), bystander);
 }
 
+#[test]
+fn a_revert_that_would_make_the_garbage_collector_delete_an_object_is_refused() {
+    let image = Image::unpack();
+    let node = Node::init(&image);
+    let _etcd = node.start_etcd();
+    let _api_server = node.start_api_server();
+    let _controllers = node.start_controller_manager("*");
+    let kubectl = |line: &str| kubectl(&node, "default", line, "");
+
+    kubectl("create configmap owner");
+    kubectl("create secret generic kept");
+    let uid = get(&node, "default", "configmap/owner")["metadata"]["uid"].clone();
+    let reference = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": uid});
+    kubectl(&format!("patch secret/kept --patch={}", json!({"metadata": {"ownerReferences": [reference]}})));
+    let revert = format!("revert /registry/secrets/default/kept --yes --rev {}", revision(&node));
+    kubectl(r#"patch secret/kept --patch={"metadata":{"ownerReferences":null}}"#);
+    kubectl("delete configmap owner");
+
+    let refused = etcdctl(&node, &revert);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("gets the owner ConfigMap owner"), "{refused:?}");
+    assert!(kubectl("get secrets").contains("kept"));
+
+    assert!(etcdctl(&node, &format!("{revert} --ignore-owners")).status.success());
+    poll(|| kubectl("get secrets"), |list| !list.contains("kept"));
+}
+
 /// Creates a namespace with an application. Its Widget owns a ConfigMap, which owns the Secret.
 fn create(node: &Node<'_>, namespace: &str) {
     let kubectl = |line: &str, input: &str| kubectl(node, namespace, line, input);

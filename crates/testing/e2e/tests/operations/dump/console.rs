@@ -50,7 +50,13 @@ async fn files_are_written_and_planned_as_the_caller() {
     let plan = load(&own, &yaml.replace("010", "011")).await;
     assert_eq!((&plan["prefix"], &plan["unchanged"]), (&json!(own), &json!(1)), "{plan}");
     assert_eq!(load(&base64("/other"), &yaml).await["message"], "etcdserver: permission denied");
-    for (file, refusal) in [("keys:\n  a: 1\n  a: 2\n", "line 3"), ("keys:\n  /secret/a: 1\n", "permission denied")] {
+    let owned =
+        "keys:\n  /own/pod: '{\"apiVersion\":\"v1\",\"kind\":\"Pod\",\"metadata\":{\"ownerReferences\":[{}]}}'\n";
+    for (file, refusal) in [
+        ("keys:\n  a: 1\n  a: 2\n", "line 3"),
+        ("keys:\n  /secret/a: 1\n", "permission denied"),
+        (owned, "gets the owner"),
+    ] {
         let refused = load(&own, file).await;
         assert!(refused["refusal"].as_str().unwrap().contains(refusal), "{refused}");
     }

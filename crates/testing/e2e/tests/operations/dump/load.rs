@@ -202,3 +202,22 @@ async fn a_node_of_version_2_whose_ttl_has_ended_is_skipped() {
     edit.env("EDITOR", "false");
     crate::inspect::support::run(edit).await.expect(1, &["API version 2", "set /kept"]);
 }
+
+#[tokio::test]
+async fn no_command_gives_an_object_of_kubernetes_an_owner_unless_that_is_asked_for() {
+    let store = Store::start("load-owners").await;
+    let pod =
+        r#"{"apiVersion":"v1","kind":"Pod","metadata":{"ownerReferences":[{"kind":"Job","name":"j","uid":"1"}]}}"#;
+    store.put("/k/pod", pod).await;
+    let file = store.run("dump /k/").await.stdout;
+    store.run("del /k/pod").await.expect(0, &[]);
+
+    let refusal = ["/k/pod gets the owner Job j", "restore-namespace", "--ignore-owners"];
+    store.load("--dry-run", &file).expect(1, &refusal);
+    store.load("--yes", &file).expect(1, &refusal);
+    store.run("revert /k/pod --yes").await.expect(1, &refusal);
+    assert_eq!(store.get("/k/pod").await, None);
+
+    store.undo(&store.load("--yes --ignore-owners", &file).expect(0, &[]).stdout).await;
+    store.run("revert /k/pod --yes --ignore-owners").await.expect(0, &["Reverted 1 key"]);
+}

@@ -142,14 +142,38 @@ async fn a_key_that_another_client_has_created_and_deleted_since_stays_deleted()
 }
 
 #[tokio::test]
-async fn a_load_works_without_a_place_for_its_record() {
+async fn only_an_atomic_change_works_without_a_place_for_its_record() {
     let store = Store::start("undo-nowhere").await;
-    std::fs::write(store.path("keys.yaml"), numbered("/a/", 200, "new")).unwrap();
-    let mut load = store.command("load keys.yaml --yes");
-    load.env("XDG_STATE_HOME", store.path("keys.yaml"));
+    std::fs::write(store.path("many.yaml"), numbered("/a/", 200, "new")).unwrap();
+    std::fs::write(store.path("few.yaml"), numbered("/a/", 2, "new")).unwrap();
+    let run = async |line: &str| {
+        let mut command = store.command(line);
+        command.env("XDG_STATE_HOME", store.path("few.yaml"));
+        crate::inspect::support::run(command).await
+    };
+    let refusal = ["nothing was changed: cannot write the record", "XDG_STATE_HOME"];
 
-    let loaded = crate::inspect::support::run(load).await;
-    store.undo(&loaded.expect(0, &["cannot write the record", "XDG_STATE_HOME"]).stdout).await;
+    run("load many.yaml --dry-run").await.expect(1, &refusal);
+    run("load many.yaml --yes").await.expect(1, &refusal);
+    store.undo(&run("load few.yaml --yes").await.expect(0, &[]).stdout).await;
+    assert_eq!(store.contents("/a/").await, "");
+
+    store.run("load many.yaml --yes").await.expect(0, &[]);
+    let loaded = store.revision().await;
+    run("revert /a/ --prefix --rev 1 --delete-new --yes").await.expect(1, &refusal);
+    assert_eq!(store.revision().await, loaded);
+}
+
+#[tokio::test]
+async fn a_load_stops_when_its_record_cannot_grow_and_can_be_undone() {
+    let store = Store::start("undo-full").await;
+    std::fs::write(store.path("keys.yaml"), numbered("/a/", 9000, "new")).unwrap();
+
+    let limited = store.shell("trap '' XFSZ; ulimit -f 1; etcdctl load keys.yaml --yes 2>&1");
+    let output = crate::inspect::support::run(limited).await;
+    output.expect(1, &["cannot write the record", "of 9,000 keys were loaded"]);
+
+    store.undo(&output.stdout).await;
     assert_eq!(store.contents("/a/").await, "");
 }
 
