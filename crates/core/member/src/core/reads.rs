@@ -13,10 +13,11 @@ use std::time::Duration;
 
 /// This many concurrent rounds begin at once. Further reads gather, because a round costs more than a read.
 const EAGER_ROUNDS_MAX: usize = 4;
-/// Reads gather for at most this long after the newest round. Between distant members, the end of a round is far away.
-const ROUND_INTERVAL: Duration = Duration::from_micros(500);
-/// The maximum number of concurrent rounds, without the overdue ones.
-const ROUNDS_MAX: usize = 256;
+/// Reads gather after the newest round for at most this long for each round in flight. Between distant members, waiting
+/// for the end of a round would cost a second round trip.
+const DELAY_PER_ROUND: Duration = Duration::from_micros(125);
+/// The maximum number of concurrent rounds, without the overdue ones. They must not fill the queue of a peer.
+const ROUNDS_MAX: usize = 32;
 
 /// A pending read.
 #[derive(Clone, Copy, Debug)]
@@ -130,7 +131,7 @@ impl Reads {
             return;
         }
 
-        let due = self.last_start + ROUND_INTERVAL;
+        let due = self.last_start + DELAY_PER_ROUND * recent as u32;
         if recent >= EAGER_ROUNDS_MAX && now < due {
             self.deadline = Some(due);
             return;

@@ -125,14 +125,14 @@ fn a_burst_of_reads_waits_briefly_and_not_for_the_end_of_a_round() {
 #[test]
 fn the_read_rounds_in_flight_are_bounded() {
     let mut cluster = Cluster::with_leader(3);
-    for id in 1..=300 {
-        cluster.at(2).step(Input::Time(Duration::from_millis(id)));
+    for id in 1..=40 {
+        cluster.at(2).step(Input::Time(Duration::from_millis(4 * id)));
         cluster.at(2).read(id);
     }
-    assert_eq!((read_rounds(&mut cluster), cluster.at(2).core.deadline()), (256, None));
+    assert_eq!((read_rounds(&mut cluster), cluster.at(2).core.deadline()), (32, None));
 
     cluster.deliver();
-    assert_eq!(cluster.at(2).reads.len(), 300);
+    assert_eq!(cluster.at(2).reads.len(), 40);
 }
 
 #[test]
