@@ -192,7 +192,7 @@ type Responses = {
   "auth/status": { enabled?: boolean };
   "auth/user/get": { roles?: string[] };
   "auth/user/list": { users?: string[] };
-  check: { broken_json: string | null; ownership: string | null };
+  check: { broken_json: string | null; risk: string | null };
   decode: Decoding;
   "inspect/activity": Activity;
   "inspect/survey": Survey;

@@ -40,13 +40,13 @@ async function change(key, expected, value, destination) {
 
 /** @param {Bytes} key @param {KeyValue | undefined} current @param {Bytes} value */
 async function valueWarning(key, current, value) {
-  const { broken_json, ownership } = await call("check", {
+  const { broken_json, risk } = await call("check", {
     key: btoa(key),
     before: current?.value,
     value: btoa(value),
   });
-  if (ownership)
-    return notice("warn", h("strong", `${visible(ownership)}. `), "Nothing was written. Confirm again to write it.");
+  if (risk)
+    return notice("warn", h("strong", `${visible(risk)}. `), "Nothing was written. Confirm again to write it.");
   if (!broken_json) return undefined;
   return notice(
     "warn",

@@ -86,6 +86,8 @@ fn config(release: &Release, layer: &[u8]) -> Value {
             "Env": [
                 "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
                 format!("SSL_CERT_FILE=/{CERTIFICATES}"),
+                // A container can write there even if its root is read-only.
+                "XDG_STATE_HOME=/dev/shm",
             ],
             "WorkingDir": "/var/lib/etcd",
             "ExposedPorts": { "2379/tcp": {}, "2380/tcp": {} },

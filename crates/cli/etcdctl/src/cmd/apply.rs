@@ -24,9 +24,11 @@ use crate::advice;
 pub const PARTIAL_NAME: Flag =
     Flag::switch("partial-name", "Let a prefix that ends inside a name, such as /app, also reach /app-dev/");
 
-/// See [`changes::Ownership`].
-pub const IGNORE_OWNERS: Flag =
-    Flag::switch("ignore-owners", "Also write objects of Kubernetes that get an owner or another UID");
+/// See [`changes::ObjectCheck`].
+pub const IGNORE_CONTROLLERS: Flag = Flag::switch(
+    "ignore-controllers",
+    "Also write objects of Kubernetes after which its controllers may delete objects",
+);
 
 /// A dry run tries every txn that the real one would send.
 pub fn rehearsal(matches: &ArgMatches) -> Rehearsal {
@@ -37,15 +39,15 @@ pub fn rehearsal(matches: &ArgMatches) -> Rehearsal {
 pub async fn rehearse(
     writer: &mut Writer,
     changes: impl DoubleEndedIterator<Item = Change> + Clone,
-    ownership: std::result::Result<(), Risk>,
+    objects: std::result::Result<(), Risk>,
     again: &str,
     matches: &ArgMatches,
 ) -> Result<()> {
-    if !IGNORE_OWNERS.is_on(matches)
-        && let Err(risk) = ownership
+    if !IGNORE_CONTROLLERS.is_on(matches)
+        && let Err(risk) = objects
     {
-        let remedy = "Use `etcdctl restore-namespace`, which checks the owners. If you have checked them, or no \
-                      controller is running, add --ignore-owners";
+        let remedy = "If that does no harm, or no API server uses these keys, add --ignore-controllers. A deleted \
+                      namespace returns with `etcdctl restore-namespace`";
         return Err(Failure::new(Exit::Error, format!("{risk}; nothing was changed. {remedy}")));
     }
 

@@ -89,8 +89,10 @@ impl Journal {
 }
 
 fn unwritable(cause: impl Display) -> io::Error {
+    let place = directory().map(|path| format!(" in {}", path.display())).unwrap_or_default();
     io::Error::other(format!(
-        "cannot write the record for an undo: {cause}. Set XDG_STATE_HOME to a directory that can be written"
+        "cannot write the record for an undo{place}: {cause}. Mend that, or set XDG_STATE_HOME to the absolute path of \
+         another directory"
     ))
 }
 
@@ -122,7 +124,13 @@ fn open_interrupted(path: &Path) -> Option<(File, Record)> {
     let mut text = String::new();
     file.read_to_string(&mut text).ok()?;
     let record = Record::parse(&text).ok()?;
-    (!record.is_complete && text.ends_with('\n')).then_some((file, record))
+    if record.is_complete {
+        return None;
+    }
+
+    // A full disk leaves a part of a line.
+    file.set_len(text.rfind('\n')? as u64 + 1).ok()?;
+    Some((file, record))
 }
 
 fn create(name: &str, text: &str) -> io::Result<Storage> {

@@ -19,7 +19,7 @@ use quorate_client::Client;
 use syntax::go::number::parse_int;
 
 use self::report::Preview;
-use super::apply::{IGNORE_OWNERS, PARTIAL_NAME, Run, refused, rehearse};
+use super::apply::{IGNORE_CONTROLLERS, PARTIAL_NAME, Run, refused, rehearse};
 use super::confirm::{REPEAT, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
@@ -60,7 +60,7 @@ with --lease. The lease of an existing key never changes.
         SOURCE_PREFIX,
         PRUNE,
         PARTIAL_NAME,
-        IGNORE_OWNERS,
+        IGNORE_CONTROLLERS,
         LEASED,
         LEASE,
         DRY_RUN,
@@ -100,7 +100,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     })?;
     let warnings = v2_nodes::warnings(&client, &plan.nodes).await?;
     let mut writer = Writer::new(client.clone(), plan.len(), "loaded");
-    let rehearsed = rehearse(&mut writer, plan.changes(), plan.ownership.check(), REPEAT, matches).await;
+    let rehearsed = rehearse(&mut writer, plan.changes(), plan.objects.check(), REPEAT, matches).await;
     let is_atomic = writer.is_atomic(plan.changes());
     drop(progress);
 

@@ -4,7 +4,7 @@ mod flags;
 mod plan;
 
 use archive::read::Target;
-use changes::{Ownership, Writer};
+use changes::{ObjectCheck, Writer};
 use clap::ArgMatches;
 use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES};
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use self::flags::{DELETE_NEW, PREFIX, RECORD, REV, UNTIL_REV};
 use self::plan::Plan;
-use super::apply::{IGNORE_OWNERS, PARTIAL_NAME, Run, print_undo, rehearse};
+use super::apply::{IGNORE_CONTROLLERS, PARTIAL_NAME, Run, print_undo, rehearse};
 use super::confirm::{REPEAT, again, confirm, excerpt, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::is_json;
@@ -47,7 +47,7 @@ revision.
         PREFIX,
         DELETE_NEW,
         PARTIAL_NAME,
-        IGNORE_OWNERS,
+        IGNORE_CONTROLLERS,
         RECORD,
         DRY_RUN,
         YES,
@@ -87,8 +87,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let warnings = v2_nodes::warnings(&client, &plan.changes).await?;
     let mut writer = Writer::new(client.clone(), plan.changes.len(), "reverted");
     let again = if RECORD.is_given(matches) { REPEAT.to_owned() } else { again(matches, plan.point.revision) };
-    let ownership = Ownership::check_all(&plan.changes);
-    let rehearsed = rehearse(&mut writer, plan.changes.iter().cloned(), ownership, &again, matches).await;
+    let objects = ObjectCheck::check_all(&plan.changes);
+    let rehearsed = rehearse(&mut writer, plan.changes.iter().cloned(), objects, &again, matches).await;
     drop(progress);
 
     if !is_json {

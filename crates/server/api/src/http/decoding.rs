@@ -1,12 +1,12 @@
 //! `/console/api/decode`: shows the Kubernetes objects of a key as YAML. `/check` finds broken JSON, and
-//! changes of [ownership](Ownership).
+//! [values that make Kubernetes delete objects](ObjectCheck).
 //!
 //! The page sends values that it has read, because old ones may be compacted by now. The caller must still be allowed
 //! to read the key.
 
 use super::conversion::{Base64, Result};
 use changes::guards::{broken_json, is_binary_object};
-use changes::{Change, Ownership};
+use changes::{Change, ObjectCheck};
 use k8s::{Decoded, Secrets, View};
 use proto::mvccpb::KeyValue;
 use serde::Deserialize;
@@ -48,10 +48,10 @@ pub(super) fn check(body: &[u8]) -> Result<String> {
     let Arguments { key, before, value, .. } = serde_json::from_slice(body)?;
     let broken_json = broken_json(&before.0, &value.0);
 
-    let version =
-        |Base64(value)| Some(KeyValue { key: key.0.clone().into(), value: value.into(), ..KeyValue::default() });
-    let ownership = Ownership::check_all(&[Change { before: version(before), after: version(value) }]);
-    Ok(json!({ "broken_json": broken_json, "ownership": ownership.err().map(|risk| risk.to_string()) }).to_string())
+    let version = |Base64(value)| KeyValue { key: key.0.clone().into(), value: value.into(), ..KeyValue::default() };
+    let before = (!before.0.is_empty()).then(|| version(before));
+    let risk = ObjectCheck::check_all(&[Change { before, after: Some(version(value)) }]).err();
+    Ok(json!({ "broken_json": broken_json, "risk": risk.map(|risk| risk.to_string()) }).to_string())
 }
 
 fn identity(decoded: &Decoded) -> Value {

@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use changes::guards::Refusal;
 use changes::load::{Counts, Input, InputError, Leases, Plan, Prefixes};
-use changes::{Change, Line, Ownership, Reach, Record, Rehearsal, Risk, Scope, Undo, Writer};
+use changes::{Change, Line, ObjectCheck, Reach, Record, Rehearsal, Risk, Scope, Undo, Writer};
 use gateway::Gateway;
 use grpc::HttpBody;
 use http::Response;
@@ -134,7 +134,7 @@ async fn load(client: &Client, body: &[u8], fields: &mut Value) -> Result<String
         return Err(TOO_LARGE.into());
     }
 
-    plan.ownership.check().map_err(owners_refusal)?;
+    plan.objects.check().map_err(risk_refusal)?;
 
     let Counts { unchanged, protected, without_lease, expired, .. } = plan.counts;
     fields["identity"] = format!("{:x}", input.identity()).into();
@@ -169,12 +169,12 @@ async fn undo(client: &Client, body: &[u8], fields: &mut Value) -> Result<String
     let leased = changes::drop_ended_leases(client, &mut changes, true).await?;
     fields["leased"] = (leased + changes::drop_ended_ttls(&mut changes, true)).into();
     fields["changed_since"] = changed_since.into();
-    Ownership::check_all(&changes).map_err(owners_refusal).inspect_err(|_| fields["needs_etcdctl"] = true.into())?;
+    ObjectCheck::check_all(&changes).map_err(risk_refusal).inspect_err(|_| fields["needs_etcdctl"] = true.into())?;
     txns(client, changes.iter().cloned(), fields).await
 }
 
-fn owners_refusal(risk: Risk) -> String {
-    format!("{risk}. Use etcdctl restore-namespace, which checks the owners, or etcdctl with --ignore-owners")
+fn risk_refusal(risk: Risk) -> String {
+    format!("{risk}. If that does no harm, use etcdctl with --ignore-controllers")
 }
 
 /// The txns as the elements of an array. The cluster has accepted the size and the permissions of each.

@@ -16,7 +16,7 @@ use crate::change::{Change, Scope};
 use crate::error::{Error, Result};
 use crate::expiry::drop_ended_ttls;
 use crate::guards::{broken_json, check_name, check_value};
-use crate::ownership::Ownership;
+use crate::objects::ObjectCheck;
 
 /// A range is read as a whole if it has at most so many keys more than twice those of the file.
 const OTHER_KEYS_MAX: u64 = 1000;
@@ -66,7 +66,7 @@ pub struct Plan<'a> {
     /// The keys whose valid JSON is replaced by something else.
     pub broken_json: Vec<Bytes>,
     /// Whether Kubernetes may delete objects because of the changes.
-    pub ownership: Ownership,
+    pub objects: ObjectCheck,
     /// Without pruning: the prefix that the file states, and the number of further keys that have it, if there are any.
     pub unlisted: Option<(Vec<u8>, u64)>,
     /// The entries whose key exists.
@@ -108,7 +108,7 @@ impl<'a> Plan<'a> {
             revision,
             counts: Counts::default(),
             broken_json: Vec::new(),
-            ownership: Ownership::default(),
+            objects: ObjectCheck::default(),
             unlisted: None,
             existing: 0,
             steps: Vec::new(),
@@ -308,7 +308,7 @@ impl<'a> Plan<'a> {
         }
 
         check_value(&change)?;
-        self.ownership.add(&change);
+        self.objects.add(&change);
         match (&change.before, &change.after) {
             (_, None) => self.pruned.push(Entry { key: change.key(), ..Entry::default() }),
             (Some(old), Some(new)) if broken_json(&old.value, &new.value).is_some() => {

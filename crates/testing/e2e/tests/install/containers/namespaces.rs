@@ -119,7 +119,7 @@ fn a_revert_that_would_make_the_garbage_collector_delete_an_object_is_refused() 
     assert!(String::from_utf8_lossy(&refused.stderr).contains("gets the owner ConfigMap owner"), "{refused:?}");
     assert!(kubectl("get secrets").contains("kept"));
 
-    assert!(etcdctl(&node, &format!("{revert} --ignore-owners")).status.success());
+    assert!(etcdctl(&node, &format!("{revert} --ignore-controllers")).status.success());
     poll(|| kubectl("get secrets"), |list| !list.contains("kept"));
 }
 

@@ -212,12 +212,12 @@ async fn no_command_gives_an_object_of_kubernetes_an_owner_unless_that_is_asked_
     let file = store.run("dump /k/").await.stdout;
     store.run("del /k/pod").await.expect(0, &[]);
 
-    let refusal = ["/k/pod gets the owner Job j", "restore-namespace", "--ignore-owners"];
+    let refusal = ["/k/pod gets the owner Job j", "restore-namespace", "--ignore-controllers"];
     store.load("--dry-run", &file).expect(1, &refusal);
     store.load("--yes", &file).expect(1, &refusal);
     store.run("revert /k/pod --yes").await.expect(1, &refusal);
     assert_eq!(store.get("/k/pod").await, None);
 
-    store.undo(&store.load("--yes --ignore-owners", &file).expect(0, &[]).stdout).await;
-    store.run("revert /k/pod --yes --ignore-owners").await.expect(0, &["Reverted 1 key"]);
+    store.undo(&store.load("--yes --ignore-controllers", &file).expect(0, &[]).stdout).await;
+    store.run("revert /k/pod --yes --ignore-controllers").await.expect(0, &["Reverted 1 key"]);
 }

@@ -165,7 +165,7 @@ async fn only_an_atomic_change_works_without_a_place_for_its_record() {
 }
 
 #[tokio::test]
-async fn a_load_stops_when_its_record_cannot_grow_and_can_be_undone() {
+async fn a_load_stops_when_its_record_cannot_grow_and_its_repetition_continues_that() {
     let store = Store::start("undo-full").await;
     std::fs::write(store.path("keys.yaml"), numbered("/a/", 9000, "new")).unwrap();
 
@@ -173,7 +173,8 @@ async fn a_load_stops_when_its_record_cannot_grow_and_can_be_undone() {
     let output = crate::inspect::support::run(limited).await;
     output.expect(1, &["cannot write the record", "of 9,000 keys were loaded"]);
 
-    store.undo(&output.stdout).await;
+    let repeated = store.run("load keys.yaml --yes").await;
+    store.undo(&repeated.expect(0, &["continues an interrupted run"]).stdout).await;
     assert_eq!(store.contents("/a/").await, "");
 }
 
