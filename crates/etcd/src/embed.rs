@@ -6,11 +6,11 @@
 //! A panic in a connection ends only that connection. Any other panic, or a disk fault, stops the member but not the
 //! process: see [`Embedded::failure`].
 
-use crate::{Config, Failure, Server, StartError};
 use disk::OsDisk;
 use futures_util::future::BoxFuture;
 use node::Running;
 use quorate::program::{self, Host};
+use quorate::{Config, Failure, Server, StartError};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use syntax::Url;

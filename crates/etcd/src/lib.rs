@@ -1,7 +1,7 @@
-//! The program `etcd`, and the first name of the library [`quorate`].
+//! The program `etcd`. It adds to the library [`quorate`] what a whole process needs: [`serve`] has the signals, the
+//! limits and the exit code.
 //!
-//! New programs that embed a member should depend on `quorate`, which has no command lines. This crate adds what a whole
-//! process needs: [`serve`] has the signals, the limits and the exit code.
+//! This crate has no stable API. Programs that embed a member depend on `quorate`.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -15,9 +15,7 @@ pub mod proxies;
 pub mod serve;
 mod signals;
 
-#[doc(hidden)]
 pub use archiver::exit_with_member;
-pub use quorate::{Config, DataPart, Failure, Fault, LocalCluster, Server, StartError, TlsError, parse_flags};
 
 /// Compiles the code in the guide.
 #[cfg(doctest)]

@@ -1,6 +1,6 @@
 //! Resource limits of the process: open files and locked memory.
 
-use crate::StartError;
+use quorate::StartError;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Raises the soft limit on open files to the hard limit, as the Go runtime does for etcd.

@@ -2,12 +2,13 @@
 
 use crate::exit::exit_by_signal;
 use crate::signals::Signals;
-use crate::{Failure, Server, StartError, archiver, limits, overlooked};
+use crate::{archiver, limits, overlooked};
 use config::{Config, InitialRestore};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use net::{Edge, descriptors};
 use node::Handle;
 use quorate::program::{self, Archiver, Backup, Host, notify};
+use quorate::{Failure, Server, StartError};
 use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -74,7 +75,6 @@ fn export_build_info(commit: &str) {
 }
 
 /// Logs a failed start at the level `fatal`, for which scripts around etcd wait.
-#[doc(hidden)]
 pub fn log_failed_start(reason: &str) {
     tracing::error!(level = "fatal", error = reason, "failed to start etcd");
 }

@@ -26,8 +26,8 @@ impl Signals {
     /// immediately: loading a large database is slow, and interrupting it loses nothing.
     ///
     /// SIGUSR1 and SIGUSR2 change the log level.
-    pub fn listen() -> Result<Signals, crate::StartError> {
-        let failed = |error| crate::StartError::system("listen for signals", error);
+    pub fn listen() -> Result<Signals, quorate::StartError> {
+        let failed = |error| quorate::StartError::system("listen for signals", error);
         let debug = signal(SignalKind::user_defined1()).map_err(failed)?;
         let reset = signal(SignalKind::user_defined2()).map_err(failed)?;
         tokio::spawn(change_level(debug, reset));

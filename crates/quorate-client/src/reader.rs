@@ -61,7 +61,7 @@ impl<S: Source> Reader<S> {
             poller.wake();
         }
         if let State::Idle(source) = &mut self.state {
-            // The lock is never contended. It makes this future `Sync`, which the API of the crate `client` promises.
+            // The lock is never contended. It makes this future `Sync`, so that a caller's future can be too.
             let step = Mutex::new(source.step());
             return poll_fn(|context| step.lock().poll_unpin(context)).await;
         }

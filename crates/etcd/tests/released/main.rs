@@ -12,9 +12,6 @@
 //! The other archives have a cluster of three, of which `m2` was killed. Each is named after the commit that wrote it, or
 //! after the file that its build has added.
 
-mod api;
-mod forwarding;
-
 use disk::OsDisk;
 use member::boot::{self, Opened, Start};
 use member::core::{Applied, Apply, Input, Outputs};

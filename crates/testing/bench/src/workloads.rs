@@ -1,6 +1,6 @@
 //! Workloads whose cost can grow with history or with the size of values.
 //!
-//! The rows of a [`Group`] share a cluster. They use the crate `client`, because their requests exceed one frame and
+//! The rows of a [`Group`] share a cluster. They use `quorate-client`, because their requests exceed one frame and
 //! mix methods. Its cost per request bounds the rate of small requests, so every row also has the servers' CPU time.
 //! The first wrong response ends a group.
 

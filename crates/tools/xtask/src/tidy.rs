@@ -10,20 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders in `crates`, lowest layer first. A crate may depend only on its own layer and on lower ones.
-const LAYERS: [&str; 12] = [
-    "base",
-    "core",
-    "data",
-    "quorate-client",
-    "server",
-    "quorate",
-    "admin",
-    "cli",
-    "client",
-    "etcd",
-    "testing",
-    "tools",
-];
+const LAYERS: [&str; 11] =
+    ["base", "core", "data", "quorate-client", "server", "quorate", "admin", "cli", "etcd", "testing", "tools"];
 
 /// The crates outside `base` that each crate may depend on. Crates are named by their folders.
 const ALLOWED: &[(&str, &str)] = &[
@@ -62,7 +50,6 @@ const ALLOWED: &[(&str, &str)] = &[
     ("cmdline", "past changes archive inspect quorate-client offline proto"),
     ("etcdutl", "cmdline rollout provision past archive inspect quorate-client offline"),
     ("etcdctl", "etcdutl cmdline config namespace past changes archive inspect offline quorate-client proto"),
-    ("client", "quorate-client"),
     (
         "etcd",
         "quorate api config node traces net telemetry etcdctl etcdutl cmdline quorate-client member disk proxy grpc \

@@ -1,4 +1,4 @@
-//! The driver of the crate `client` for `cargo x chaos --clients`. compat/clients/README.md describes the protocol.
+//! The driver of `quorate-client` for `cargo x chaos --clients`. compat/clients/README.md describes the protocol.
 
 use anyhow::{Context, Result, bail};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest};

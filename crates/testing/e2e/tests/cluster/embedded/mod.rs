@@ -1,9 +1,9 @@
-//! Members inside the process of a test: `etcd::Server` and `etcd::LocalCluster`.
+//! Members inside the process of a test: `quorate::Server` and `quorate::LocalCluster`.
 
 mod host;
 
-use etcd::{Failure, LocalCluster, Server, StartError};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use quorate::{Failure, LocalCluster, Server, StartError};
 use quorate_client::{Client, Credentials};
 use rustix::io::Errno;
 use std::net::{TcpListener, TcpStream};
@@ -16,11 +16,11 @@ use testkit::{ELECTIONS, http1, until, v2};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 /// The configuration of a single member on free ports.
-fn config(data: &Path, more: &[&str]) -> etcd::Config {
+fn config(data: &Path, more: &[&str]) -> quorate::Config {
     let urls =
         ["listen-peer", "listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls=http://127.0.0.1:0"));
     let data = format!("--data-dir={}", data.display());
-    etcd::parse_flags(urls.iter().chain([&data]).map(String::as_str).chain(more.iter().copied())).unwrap()
+    quorate::parse_flags(urls.iter().chain([&data]).map(String::as_str).chain(more.iter().copied())).unwrap()
 }
 
 async fn single(data: &Path, more: &[&str]) -> Server {
@@ -259,7 +259,7 @@ fn a_read_of_damaged_data_stops_only_its_own_member() {
             let answer = http1::try_ask(port(server.client_urls()), request).await;
             assert!(answer.ok().is_none_or(|answer| answer.status.is_server_error()));
             let failure = server.shutdown().await.unwrap_err();
-            assert!(matches!(failure, Failure::Damage { part: etcd::DataPart::RevisionLog, .. }), "{failure}");
+            assert!(matches!(failure, Failure::Damage { part: quorate::DataPart::RevisionLog, .. }), "{failure}");
         }
         write(&healthy, "k").await;
     });
@@ -333,7 +333,7 @@ fn a_panic_becomes_a_failure() {
 fn failed_and_cancelled_starts_release_everything() {
     host::run(async |directory, _| {
         for flag in ["--unknown", "--help", "--heartbeat-interval=0"] {
-            assert!(matches!(etcd::parse_flags([flag]), Err(StartError::Config(_))), "{flag}");
+            assert!(matches!(quorate::parse_flags([flag]), Err(StartError::Config(_))), "{flag}");
         }
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", taken.local_addr().unwrap());

@@ -1,4 +1,4 @@
-//! The crate `client` behaves the same with Quorate and with etcd.
+//! `quorate-client` behaves the same with Quorate and with etcd.
 
 mod keys;
 mod queues;
