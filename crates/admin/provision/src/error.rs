@@ -135,8 +135,8 @@ pub enum Error {
     #[error("nothing was changed: {0}")]
     NotRotated(String),
     /// These members could not use the files of a rotation.
-    #[error("etcd or an older Quorate runs on {}, and cannot use the new files; nothing was changed. Do the upgrade first", list(.0))]
-    OlderMembers(Vec<String>),
+    #[error("etcd runs on {}, and cannot use the new files; nothing was changed. Switch it to Quorate first", list(.0))]
+    MembersOfEtcd(Vec<String>),
     /// No host can be revoked.
     #[error(
         "all hosts have the keys of the authorities, so none can be revoked; nothing was changed. Run `etcdctl member \
@@ -205,8 +205,6 @@ pub enum Warning {
     Skipped(PathBuf, Skip),
     /// Without the cluster, only the removals in the admin folder are known.
     RemovalsUnknown,
-    /// This member has not confirmed that it can use the files of a rotation.
-    MayBeOlder(String),
     /// This file has none of these URLs of the members.
     EndpointsKept(PathBuf, Vec<String>),
     /// These members know no revocations.
@@ -227,8 +225,6 @@ pub enum Warning {
     OtherAuthorities(PathBuf),
     /// The hosts can still issue any certificate.
     SharedKeys,
-    /// This folder has the keys of the authorities, and so no list of names.
-    NamesFromUrls(PathBuf),
     /// The name of a new host is a subdomain of this name of another.
     BelowOtherHost(String),
     /// This user has the role of the removed application.
@@ -288,11 +284,6 @@ impl fmt::Display for Warning {
                 "no quorum answers, so removals with etcdctl are unknown. Do not hand out the folder of a removed \
                  member or a deleted user",
             ),
-            Warning::MayBeOlder(member) => write!(
-                out,
-                "{member} may still have an older Quorate, which cannot use the new files. Check that it is upgraded \
-                 before you continue"
-            ),
             Warning::EndpointsKept(path, urls) => write!(
                 out,
                 "{} names no member, and is unchanged. Unless it names a tunnel or a load balancer, write {} into it",
@@ -300,7 +291,7 @@ impl fmt::Display for Warning {
                 urls.join(",")
             ),
             Warning::NotEnforced(names) => {
-                write!(out, "etcd or an older Quorate runs on {}, and accepts revoked certificates", list(names))
+                write!(out, "etcd runs on {}, and accepts revoked certificates", list(names))
             }
             Warning::NotReached(name) => {
                 write!(out, "{name} does not answer. It accepts the revoked certificates until it has caught up")
@@ -331,9 +322,6 @@ impl fmt::Display for Warning {
             Warning::SharedKeys => out.write_str(
                 "hosts can issue any certificate until `etcdutl cluster rotate` is finished and they have its files",
             ),
-            Warning::NamesFromUrls(path) => {
-                write!(out, "{} gets no name; until a rotation, its member takes the names of its URLs", path.display())
-            }
             Warning::BelowOtherHost(name) => {
                 write!(out, "the hosts with the name {name} can also sign for the new one, until the next rotation")
             }

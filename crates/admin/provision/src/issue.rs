@@ -1,4 +1,4 @@
-//! Writes the keys and certificates of hosts and clients. An authority that is not shared yet must never be copied.
+//! Writes the keys and certificates of hosts and clients. The key of an authority must never reach them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -68,12 +68,7 @@ pub fn write_member(
     warn: Warn<'_>,
 ) -> Result<()> {
     let holder = self::host(&admin.ledger()?, &host.name);
-    if admin.has_shared_keys()? {
-        // Until a rotation, the host may run a member that cannot use an issuer of its own.
-        admin.copy_authorities(folder)?;
-        files::write(&ledger_file(folder), &admin.record(|ledger| ledger.issue(operator()))?.to_string(), PUBLIC)?;
-        files::create_directory(&host_copy(admin, &host.name))?;
-    } else if renew_host(admin, folder, &holder, &(&configured_names(settings) | extra), None)?.is_some() {
+    if renew_host(admin, folder, &holder, &(&configured_names(settings) | extra), None)?.is_some() {
         warn(Warning::OperatorRenews { host: holder.name, is_chosen: admin.is_plain });
     }
     files::write(&host_copy(admin, &host.name).join("peer-url"), &host.peer_url(), PUBLIC)?;

@@ -105,11 +105,11 @@ pub(crate) async fn revoke_host(admin: &Admin, running: &Running, name: &str) ->
 
 /// Names what keeps a revocation from being complete.
 pub(crate) fn warn_of_gaps(admin: &Admin, running: &Running, warn: Warn<'_>) -> Result<()> {
-    Some(running.older_members())
-        .into_iter()
-        .filter(|names| !names.is_empty())
-        .map(Warning::NotEnforced)
-        .for_each(warn);
+    let of_etcd = running.members_of_etcd();
+    if !of_etcd.is_empty() {
+        warn(Warning::NotEnforced(of_etcd));
+    }
+
     let down = running.members.iter().filter(|it| !it.name.is_empty() && running.is_down(it));
     down.map(|member| Warning::NotReached(member.name.clone())).for_each(warn);
     let shares = running.survey.iter().filter_map(inspect::identities_of).any(|it| it.has_shared_keys);

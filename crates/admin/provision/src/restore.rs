@@ -47,8 +47,10 @@ pub struct Backup<'a> {
     token: String,
     /// A new location for the archive.
     archive: Option<String>,
-    /// The flags of the archiver. Each is added unless an old folder has its own value.
-    archive_args: Vec<String>,
+    /// The recipients of the new archive, unless the old folders have their own.
+    recipients: Vec<String>,
+    /// Whether the archiver needs `--cloud-credentials`, and no old folder tells it so.
+    needs_cloud_credentials: bool,
     is_rehearsal: bool,
     /// The revocations that the archive has from after the state.
     later: Ledger,
@@ -213,18 +215,12 @@ impl<'a> Layout<'a> {
             self.compare_archiving(source, state, warn);
         }
 
-        let retain = state.retain;
-        let is_cloud = credentials == Credentials::Cloud && self.admin.is_none();
-        let mut archive_args: Vec<String> =
-            state.recipients.iter().chain(&self.recipients).map(|key| format!("--recipient={key}")).collect();
-        archive_args
-            .extend((retain != Retain::Unknown && retain != Retain::DEFAULT).then(|| format!("--retain={retain}")));
-        archive_args.extend(is_cloud.then(|| "--cloud-credentials".to_owned()));
         Backup {
             state,
             token: state.parent.new_token(),
             archive,
-            archive_args,
+            recipients: [&state.recipients[..], &self.recipients].concat(),
+            needs_cloud_credentials: credentials == Credentials::Cloud && self.admin.is_none(),
             is_rehearsal: self.is_rehearsal,
             later: Ledger::default(),
         }
@@ -429,17 +425,26 @@ fn restored(text: Settings, backup: &Backup<'_>) -> Result<Settings> {
     let mut changes = changes
         .chain(DROPPED.map(|name| (name, None)))
         .chain(backup.archive.as_deref().map(|it| ("archive-location", Some(it))));
-    let text = changes.try_fold(text, |text, (name, value)| text.set(name, value))?;
+    let mut text = changes.try_fold(text, |text, (name, value)| text.set(name, value))?;
     if backup.is_rehearsal {
         return rehearsal::without_archive(text);
     }
+    if !text.has("archive-location") {
+        return Ok(text);
+    }
 
     // The old archiver may have run elsewhere, or on a recorded retention. Its successor must not keep less, or in plain text.
-    let is_given = |flag: &str| has_archive_arg(&text, flag);
-    let missing = backup.archive_args.iter().filter(|it| !it.split('=').next().is_some_and(is_given));
-    missing
-        .filter(|_| text.has("archive-location"))
-        .try_fold(text.clone(), |text, flag| text.prepend("archive-args", flag))
+    if !backup.recipients.is_empty() && !has_archive_arg(&text, "--recipient") {
+        text = text.set("archive-recipient", Some(&backup.recipients.join(",")))?;
+    }
+    let retain = backup.state.retain;
+    if retain != Retain::Unknown && retain != Retain::DEFAULT && !has_archive_arg(&text, "--retain") {
+        text = text.set("archive-retain", Some(&retain.to_string()))?;
+    }
+    if backup.needs_cloud_credentials {
+        text = text.set("archive-args", Some("--cloud-credentials"))?;
+    }
+    Ok(text)
 }
 
 /// Changes the common settings that a member has got in the same way, so that only the operator's changes differ.

@@ -91,18 +91,18 @@ pub async fn rotate(
         running => running?,
     };
     let mut folders = folders::all(admin, running.as_ref(), warn)?;
-    if admin.trusts_shared_keys()? {
-        warn_of_builds(running.as_ref(), warn);
-        if let Some(running) = &running {
-            folders.extend(folders::for_remaining_members(admin, running, &folders)?);
-        }
+    if admin.trusts_shared_keys()?
+        && let Some(running) = &running
+    {
+        folders.extend(folders::for_remaining_members(admin, running, &folders)?);
     }
+
     let rotation = match step {
         Step::Begin if is_in_progress => Rotation::InProgress,
         Step::Begin => {
-            let older = running.as_ref().map(Running::older_members).unwrap_or_default();
-            if !older.is_empty() && checks != Checks::Skipped {
-                return Err(Error::OlderMembers(older));
+            let of_etcd = running.as_ref().map(Running::members_of_etcd).unwrap_or_default();
+            if !of_etcd.is_empty() && checks != Checks::Skipped {
+                return Err(Error::MembersOfEtcd(of_etcd));
             } else if checks != Checks::Skipped && has_other_rotation(admin, running.as_ref())? {
                 return Err(Error::Outdated(admin.path.clone()));
             }
@@ -124,19 +124,6 @@ pub async fn rotate(
         Step::Finish => Rotation::NotInProgress,
     };
     Ok((rotation, update::renew_folders(admin, folders, running.as_ref(), &Changes::default(), warn)?))
-}
-
-/// Shared keys come from an older build, which a member that is slow, down or not started may still have. That build
-/// could begin a rotation without them, so this is no error. The last step needs all that have started.
-fn warn_of_builds(running: Option<&Running>, warn: Warn<'_>) {
-    let Some(running) = running else { return warn(Warning::MayBeOlder("any member".to_owned())) };
-    for member in running.members.iter().filter(|it| running.identities(it).is_none()) {
-        warn(Warning::MayBeOlder(if member.name.is_empty() {
-            member.peer_urls.join(",")
-        } else {
-            member.name.clone()
-        }));
-    }
 }
 
 /// Whether another copy of the admin folder has begun a rotation.

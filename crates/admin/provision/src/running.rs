@@ -71,7 +71,7 @@ impl Running {
     async fn with_quorum(admin: &Admin, client: Client, members: Vec<Member>) -> Result<Running> {
         let (users, mut surveyed) =
             (Some(client.user_list().await?.users), survey(&client, SurveyRequest::default()).await?);
-        // An older member drops what it does not know from the answers of the others.
+        // A member of etcd cannot ask the others.
         for url in admin.endpoints()? {
             if surveyed.iter().all(|it| inspect::identities_of(it).is_none()) {
                 let other = client.at(&url)?.with_timeout(Some(SHORT_TIMEOUT));
@@ -103,7 +103,7 @@ impl Running {
         Ok(())
     }
 
-    /// What a member has told. `None` if it is down, or runs etcd or an older Quorate.
+    /// What a member has told. `None` if it is down, or runs etcd.
     pub fn identities(&self, member: &Member) -> Option<&Identities> {
         inspect::identities_of(self.survey.iter().find(|it| it.id == member.id)?)
     }
@@ -131,11 +131,11 @@ impl Running {
         self.survey.iter().any(|it| it.id == member.id && !it.error.is_empty())
     }
 
-    /// The names of the members that run, and know no revocations.
-    pub fn older_members(&self) -> Vec<String> {
-        let older =
+    /// The names of the members that run etcd, which knows no revocations.
+    pub fn members_of_etcd(&self) -> Vec<String> {
+        let of_etcd =
             self.members.iter().filter(|it| !it.name.is_empty() && !self.is_down(it) && self.identities(it).is_none());
-        older.map(|member| member.name.clone()).collect()
+        of_etcd.map(|member| member.name.clone()).collect()
     }
 }
 

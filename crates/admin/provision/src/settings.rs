@@ -133,32 +133,6 @@ impl Settings {
         self.checked(name, value.map(Value::from), text)
     }
 
-    /// Adds a first item to a list, or to a text with commas.
-    pub fn prepend(self, name: &str, item: &str) -> Result<Settings> {
-        let mut items = vec![Value::from(item)];
-        match self.values.get(name).map(|(value, _)| value) {
-            Some(Value::String(old)) if !old.trim().is_empty() => {
-                let new = format!("{item},{}", old.trim());
-                return self.set(name, Some(&new));
-            }
-            Some(Value::Array(old)) => items.extend_from_slice(old),
-            Some(Value::Object(_)) => return Err(self.refusal(name)),
-            _ => {}
-        }
-        let encode = |item: &str| scalar(item, self.root.is_flow || item.contains([',', '[', ']', '?']));
-        let text = if let Some([_, list]) = self.entry(name)
-            && let Some(first) = list.children.first()
-        {
-            let (before, after) = self.text.split_at(first.span.start);
-            let separator = if list.is_flow { [",", " "] } else { [self.newline(), last_line(before)] };
-            [before, &encode(item), &separator.concat(), after].concat()
-        } else {
-            let encoded: Vec<_> = items.iter().filter_map(Value::as_str).map(encode).collect();
-            self.with(name, &format!("[{}]", encoded.join(", ")))
-        };
-        self.checked(name, Some(items.into()), text)
-    }
-
     /// Each key with this name and its value, in file order.
     fn entries(&self, name: &str) -> impl DoubleEndedIterator<Item = &[Node; 2]> {
         self.root.children.as_chunks().0.iter().filter(move |[key, _]| key.name().eq_ignore_ascii_case(name))

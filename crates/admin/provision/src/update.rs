@@ -5,9 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use proto::etcdserverpb::Member;
 use syntax::Url;
-use tls::Issuer;
 
-use crate::admin::{Admin, SIDES, endpoints, has_plain_certificate, issuer_file, set_endpoints};
+use crate::admin::{Admin, endpoints, has_plain_certificate, set_endpoints};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC};
 use crate::folders::{self, Folder};
@@ -62,10 +61,7 @@ pub enum Renewal {
 /// it.
 pub async fn renew(admin: &mut Admin, paths: &[PathBuf], changes: &Changes, warn: Warn<'_>) -> Result<Renewed> {
     if changes.makes_plain {
-        if admin.has_shared_keys()? {
-            let text = "these hosts have the keys of the authorities; run `etcdutl cluster rotate --plain-certs`";
-            return Err(Error::Argument(text.to_owned()));
-        } else if !paths.is_empty() {
+        if !paths.is_empty() {
             return Err(Error::Argument("--plain-certs applies to all hosts; give no folder".to_owned()));
         }
         admin.choose_plain_certificates();
@@ -114,10 +110,7 @@ pub fn renew_folders(
             let issued = issue::renew_client(admin, &folder.path, &folder.holder, changes.lifetime)?;
             Renewal::Certificate { user: folder.holder.name, expiry: issued.not_after }
         } else {
-            Renewal::Authorities {
-                expiry: renew_host(admin, &folder, changes, warn)?,
-                names: Vec::from_iter(folder.names),
-            }
+            Renewal::Authorities { expiry: renew_host(admin, &folder, changes)?, names: Vec::from_iter(folder.names) }
         };
         renewed.folders.push((folder.path, renewal));
     }
@@ -133,16 +126,8 @@ fn renew_host(
     admin: &Admin,
     Folder { path, holder, names, .. }: &Folder,
     changes: &Changes,
-    warn: Warn<'_>,
 ) -> Result<Option<SystemTime>> {
-    let id = |folder, side| Issuer::read(&issuer_file(folder, side)).ok().map(|issuer| issuer.id());
-    // Only a rotation can take the keys from a host that has them. Until then, it may run an older member.
-    let expiry = if SIDES.into_iter().all(|side| id(path, side) == id(&admin.path, side)) {
-        changes.names.iter().take(1).for_each(|_| warn(Warning::NamesFromUrls(path.clone())));
-        admin.copy_authorities(path).map(|()| None)?
-    } else {
-        issue::renew_host(admin, path, holder, names, changes.lifetime)?
-    };
+    let expiry = issue::renew_host(admin, path, holder, names, changes.lifetime)?;
     if changes.is_for_etcd {
         issue::write_for_etcd(admin, path, holder, names, changes.lifetime).map(Some)
     } else {

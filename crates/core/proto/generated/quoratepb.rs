@@ -43,7 +43,7 @@ pub struct UsageResponse {
     /// In the order of keys, the `start` of the next page. Empty on the last page.
     #[prost(bytes = "bytes", tag = "5")]
     pub next: ::prost::bytes::Bytes,
-    /// The rows are those of the history. Older builds ignore `history`.
+    /// The rows are those of the history.
     #[prost(bool, tag = "6")]
     pub is_history: bool,
     /// The history has too many versions to count. The numbers are lower bounds.
@@ -718,7 +718,7 @@ pub struct OtherHistory {
     pub id: u64,
     #[prost(string, repeated, tag = "2")]
     pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Its revision. 0 if it runs etcd or an older Quorate.
+    /// Its revision. 0 if it runs etcd.
     #[prost(int64, tag = "3")]
     pub revision: i64,
     /// The last revision that both have. 0 if none is known.

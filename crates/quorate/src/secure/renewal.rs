@@ -88,7 +88,7 @@ impl Renewals {
                 return Err(StartError::Tls { context, source });
             }
         }
-        certificates.iter().for_each(Managed::remove_archiver_pair);
+
         let (files, identity) = Default::default();
         let mut renewals = Renewals {
             files,
@@ -206,16 +206,6 @@ impl Managed {
         };
         let is_needed = |name: &&String| self.advertised.contains(name) || !LOOPBACK.contains(&name.as_str());
         self.subject.hosts.iter().filter(is_needed).filter(|name| !names.contains(*name)).cloned().collect()
-    }
-
-    /// An older member has issued a certificate of the user root for its archiver.
-    fn remove_archiver_pair(&self) {
-        let [certificate, key] = ["archive.pem", "archive-key.pem"].map(|it| self.pair.certificate.with_file_name(it));
-        let pair = Pair { certificate, key };
-        if self.issuer.is_some() && pair.read().is_ok_and(|(_, info)| info.subject == "CN=root") {
-            // The next start tries again.
-            let _ = fs::remove_file(pair.key).and_then(|()| fs::remove_file(pair.certificate));
-        }
     }
 }
 

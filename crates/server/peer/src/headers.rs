@@ -43,7 +43,7 @@ pub(super) fn set_summary(headers: &mut HeaderMap, summary: &HistorySummary) {
     set(headers, SUMMARY_HEADER, &summary.to_string());
 }
 
-/// `None` if the sender is etcd or an older Quorate.
+/// `None` if the sender is etcd.
 pub(super) fn summary(headers: &HeaderMap) -> Option<HistorySummary> {
     HistorySummary::parse(header(headers, SUMMARY_HEADER)?)
 }

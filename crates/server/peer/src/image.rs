@@ -46,9 +46,7 @@ const SIZE_HEADER: &str = "x-quorate-size";
 const REFUSAL_BYTES_MAX: usize = 1024;
 /// The status of [`PATH`] that makes a requester use [`PUSH_PATH`].
 const NEEDS_CERTIFICATE: StatusCode = StatusCode::UNAUTHORIZED;
-/// Only older builds show this text.
-const NO_CERTIFICATE: &str = "this peer responds with a snapshot only to a verified peer certificate: upgrade the \
-                              requester, which then receives it at its peer URL";
+const NO_CERTIFICATE: &str = "this peer responds with a snapshot only to a verified peer certificate";
 /// The status of [`PUSH_PATH`] if the requester was not found at its URLs.
 const NOT_REACHED: StatusCode = StatusCode::FAILED_DEPENDENCY;
 
@@ -165,7 +163,7 @@ async fn create(
 #[derive(Debug, thiserror::Error)]
 pub enum ImageError {
     /// The peer does not have the path.
-    #[error("the peer runs etcd or an older Quorate, which sends no snapshot for a repair")]
+    #[error("the peer runs etcd, which sends no snapshot for a repair")]
     Unsupported,
     /// The requester is no longer a member.
     #[error("the peer reports that this member was removed")]

@@ -15,7 +15,7 @@ pub struct Cluster {
     pub id: u64,
     /// The member list, which may be out of date.
     pub members: Vec<Member>,
-    /// The history of that member. `None` if it runs etcd or an older Quorate.
+    /// The history of that member. `None` if it runs etcd.
     pub summary: Option<HistorySummary>,
 }
 

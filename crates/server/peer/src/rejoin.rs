@@ -28,8 +28,8 @@ struct Body {
     peer_urls: Vec<String>,
     old: Option<u64>,
     stored: Option<u64>,
-    /// See `proof`. Older builds neither send nor read it.
-    token: Option<String>,
+    /// See `proof`.
+    token: String,
     /// See [`RejoinCall::is_empty`].
     #[serde(default)]
     is_empty: bool,
@@ -42,9 +42,9 @@ pub(super) async fn handle(transport: &Transport, body: &[u8]) -> Reply {
         {
             let request = Request { peer_urls, old: old.map(MemberId), stored: stored.map(MemberId) };
             if is_empty {
-                report_lost_voter(transport, &request, token.as_deref()).await;
+                report_lost_voter(transport, &request, &token).await;
             }
-            reply::json(to_json(&decide(transport, request, token).await.map(|id| id.0)))
+            reply::json(to_json(&decide(transport, request, &token).await.map(|id| id.0)))
         }
         Ok(_) => text(StatusCode::PRECONDITION_FAILED, "the request is for another cluster"),
         Err(error) => text(StatusCode::BAD_REQUEST, &format!("invalid request to rejoin: {error}")),
@@ -52,8 +52,8 @@ pub(super) async fn handle(transport: &Transport, body: &[u8]) -> Reply {
 }
 
 /// The requester waits for a leader, so this member must not wait for the voter that the requester has been.
-async fn report_lost_voter(transport: &Transport, request: &Request, token: Option<&str>) {
-    if let Some((id, token)) = request.old.filter(|id| transport.local.awaits(*id)).zip(token)
+async fn report_lost_voter(transport: &Transport, request: &Request, token: &str) {
+    if let Some(id) = request.old.filter(|id| transport.local.awaits(*id))
         && let Some(remote) = transport.member(id)
         && proof::locate(transport, &remote, token).await.is_ok()
     {
@@ -61,7 +61,7 @@ async fn report_lost_voter(transport: &Transport, request: &Request, token: Opti
     }
 }
 
-async fn decide(transport: &Transport, request: Request, token: Option<String>) -> Result<MemberId, RejoinError> {
+async fn decide(transport: &Transport, request: Request, token: &str) -> Result<MemberId, RejoinError> {
     let outdated = RejoinError::from(Refusal::Outdated);
     // A request that names no old id removes nobody, and is outdated if a removal is the next step. Only the leader gets
     // that far, so the refusals of the others cannot hide its answer.
@@ -70,15 +70,11 @@ async fn decide(transport: &Transport, request: Request, token: Option<String>) 
         Err(error) if error == outdated => (request.old.ok_or(error)?, None),
         Err(error) => return Err(error),
     };
-    let Some(token) = token else {
-        let reason =
-            "the requester runs an older Quorate, which cannot prove that it is at these peer URLs: upgrade it";
-        return successor.ok_or_else(|| RejoinError::Refused { reason: reason.to_owned(), is_final: true });
-    };
+
     // The link to a successor that was just added may not exist yet. The requester then asks again.
     let remote = transport.member(id).ok_or(outdated)?;
     // The refusal is not final, because the name of a new machine may resolve only later.
-    let located = proof::locate(transport, &remote, &token).await;
+    let located = proof::locate(transport, &remote, token).await;
     located.map_err(|error| RejoinError::Refused { reason: error.to_string(), is_final: false })?;
     match successor {
         Some(id) => Ok(id),
@@ -120,7 +116,7 @@ pub async fn request_rejoin(
         peer_urls: call.request.peer_urls.clone(),
         old: call.request.old.map(|id| id.0),
         stored: call.request.stored.map(|id| id.0),
-        token: Some(callback.token.to_string()),
+        token: callback.token.to_string(),
         is_empty: call.is_empty,
     };
     let body = http_client::full_body(to_json(&body).into());

@@ -33,11 +33,11 @@ pub fn our_program() -> PathBuf {
     ours("etcd")
 }
 
-/// One of the programs of Quorate's release a493e012: `etcd` or `etcdutl`.
+/// One of the programs of Quorate's release f1e07505: `etcd` or `etcdutl`.
 #[track_caller]
 pub fn released(name: &str) -> PathBuf {
     tier::require("with_tools");
-    let cached = || project_root().join(".cache/quorate-a493e012");
+    let cached = || project_root().join(".cache/quorate-f1e07505");
     let program = std::env::var_os("QUORATE_RELEASED_BIN").map_or_else(cached, PathBuf::from).join(name);
     let remedy = "run `cargo x check --only with-tools`, or set QUORATE_RELEASED_BIN";
     assert!(program.is_file(), "{} is missing: {remedy}", program.display());

@@ -60,7 +60,7 @@ pub fn with_tools() -> Result<()> {
     tools::minio()?;
     tools::azurite()?;
     if std::env::var_os("QUORATE_RELEASED_BIN").is_none() {
-        tools::released(tools::RELEASE_WITH_SHARED_KEYS)?;
+        tools::released()?;
     }
     module(WITH_TOOLS)
 }
@@ -98,7 +98,7 @@ pub fn install() -> Result<()> {
     tools::kubernetes()?;
     tools::helm()?;
     tools::debian()?;
-    tools::released(tools::RELEASE_WITHOUT_APPLY)?;
+    tools::released()?;
     dist::run(None)?;
     let mut command = command(Profile::Dev, &[INSTALL.to_owned()], &[])?;
     command.env("QUORATE_DIST", shell::target().join("dist"));

@@ -22,10 +22,8 @@ const MDBOOK: &str = "mdbook=0.5.2";
 const MINIO: &str = "minio-server=2025.01.20.14.49.07";
 /// The emulator of Azure for the same tests.
 const AZURITE: &str = "azurite@3.38.0";
-/// The release whose hosts have the keys of the authorities.
-pub const RELEASE_WITH_SHARED_KEYS: &str = "a493e012";
-/// The last release without `etcdutl cluster apply`.
-pub const RELEASE_WITHOUT_APPLY: &str = "72e1f2da";
+/// The commit from which an upgrade is tested, and to which a rollback is.
+const RELEASED: &str = "f1e07505";
 
 /// Installs a program from crates.io. Returns `PATH` with its directory first.
 pub fn path_with((name, version): (&str, &str)) -> Result<OsString> {
@@ -76,16 +74,16 @@ pub fn azurite() -> Result<()> {
     })
 }
 
-/// Builds the programs of a release from the history of this repository.
-pub fn released(commit: &str) -> Result<()> {
-    create_once(&cache(&format!("quorate-{commit}")), |directory| {
+/// Builds the programs of [`RELEASED`] from the history of this repository.
+pub fn released() -> Result<()> {
+    create_once(&cache(&format!("quorate-{RELEASED}")), |directory| {
         let source = directory.join("source");
         std::fs::create_dir_all(&source)?;
         let mut extract = Command::new("sh");
-        extract.args(["-ec", r#"git archive "$0" | tar -xC "$1""#, commit]).arg(&source).current_dir(shell::root());
+        extract.args(["-ec", r#"git archive "$0" | tar -xC "$1""#, RELEASED]).arg(&source).current_dir(shell::root());
         shell::run(extract)?;
         let mut build = shell::cargo(&["build", "-q", "--locked", "--workspace", "--bin=etcd", "--bin=etcdutl"]);
-        build.arg("--target-dir=target").env("QUORATE_GIT_SHA", commit).current_dir(&source);
+        build.arg("--target-dir=target").env("QUORATE_GIT_SHA", RELEASED).current_dir(&source);
         shell::run(build)?;
         for name in ["etcd", "etcdutl"] {
             std::fs::rename(source.join("target/debug").join(name), directory.join(name))?;

@@ -126,7 +126,11 @@
             {{- end }}
             {{- with .Values.backup.location }}
             - {{ printf "--archive-location=%s" . | quote }}
-            - --archive-args=--temp-dir=/tmp,--retain={{ $.Values.backup.retain }}{{ with $.Values.backup.recipient }},--recipient={{ . }}{{ end }}
+            - --archive-retain={{ $.Values.backup.retain }}
+            {{- with $.Values.backup.recipient }}
+            - --archive-recipient={{ . }}
+            {{- end }}
+            - --archive-args=--temp-dir=/tmp
               {{- if $account }},--cloud-credentials{{ end }}
               {{- if $scrapesArchiver }},--listen-metrics=0.0.0.0:2382{{ end }}
             - --archive-exclusive

@@ -25,26 +25,26 @@ fn settings_are_read_as_the_server_reads_them() {
 
 #[test]
 fn edits_keep_comments_and_other_settings() {
-    for (old, set, removed, prepended) in [
-        ("", "a: x\n", "", "a: [x]\n"),
-        ("---\n# é", "---\n# é\na: x\n", "---\n# é", "---\n# é\na: [x]\n"),
-        (" b: é\r\n...", " b: é\r\n a: x\r\n...", " b: é\r\n...", " b: é\r\n a: [x]\r\n..."),
-        ("a:  \"é #\\\"\"  # \"c\"", "a:  \"x\"  # \"c\"", "# \"c\"", "a:  \"x,é #\\\"\"  # \"c\""),
-        ("a: 'x'", "a: 'x'", "", "a: x,x"),
-        ("a: # c\nb: 1", "a: x # c\nb: 1", "# c\nb: 1", "a: [x] # c\nb: 1"),
-        ("a: 1\na: 2\nA: 3", "a: 1\na: x\nA: 3", "", "a: 1\na: x,2\nA: 3"),
-        ("a: [z] # c", "a: x # c", "# c", "a: [x, z] # c"),
-        ("a: # c\n- z # d", "# c\na: x # d", "# c\n# d", "a: # c\n- x\n- z # d"),
-        ("a: > # c\n é#\n\nb: 1", "# c\na: x\n\nb: 1", "# c\n\nb: 1", "# c\na: \"x,é#\"\n\nb: 1"),
-        ("b: &b [z]\na: *b", "b: &b [z]\na: x", "b: &b [z]\n", "b: &b [z]\na: [x, z]"),
-        ("{}", r#"{"a": "x"}"#, "{}", r#"{"a": ["x"]}"#),
-        ("{b: 1}", "{\"a\": \"x\",\n b: 1}", "{b: 1}", "{\"a\": [\"x\"],\n b: 1}"),
-        ("{a: 1, b: 1}", "{a: \"x\", b: 1}", "{b: 1}", "{a: \"x,1\", b: 1}"),
-        ("{b: 1, a: []}", "{b: 1, a: \"x\"}", "{b: 1}", "{b: 1, a: [\"x\"]}"),
+    for (old, set, removed) in [
+        ("", "a: x\n", ""),
+        ("---\n# é", "---\n# é\na: x\n", "---\n# é"),
+        (" b: é\r\n...", " b: é\r\n a: x\r\n...", " b: é\r\n..."),
+        ("a:  \"é #\\\"\"  # \"c\"", "a:  \"x\"  # \"c\"", "# \"c\""),
+        ("a: 'x'", "a: 'x'", ""),
+        ("a: # c\nb: 1", "a: x # c\nb: 1", "# c\nb: 1"),
+        ("a: 1\na: 2\nA: 3", "a: 1\na: x\nA: 3", ""),
+        ("a: [z] # c", "a: x # c", "# c"),
+        ("a: # c\n- z # d", "# c\na: x # d", "# c\n# d"),
+        ("a: > # c\n é#\n\nb: 1", "# c\na: x\n\nb: 1", "# c\n\nb: 1"),
+        ("b: &b [z]\na: *b", "b: &b [z]\na: x", "b: &b [z]\n"),
+        ("{}", r#"{"a": "x"}"#, "{}"),
+        ("{b: 1}", "{\"a\": \"x\",\n b: 1}", "{b: 1}"),
+        ("{a: 1, b: 1}", "{a: \"x\", b: 1}", "{b: 1}"),
+        ("{b: 1, a: []}", "{b: 1, a: \"x\"}", "{b: 1}"),
     ] {
         let old = parse(old).unwrap();
-        let edits = [old.clone().set("a", Some("x")), old.clone().set("a", None), old.prepend("a", "x")];
-        assert_eq!(edits.map(|new| new.unwrap().text), [set, removed, prepended]);
+        let edits = [old.clone().set("a", Some("x")), old.set("a", None)];
+        assert_eq!(edits.map(|new| new.unwrap().text), [set, removed]);
     }
 }
 
@@ -69,7 +69,7 @@ fn refusals_name_the_line() {
         parse("\na: &a [*a]"),
         parse(&format!("a:\n{}", "- ".repeat(1000))),
         parse("\na: &a 1\nb: *a").unwrap().set("a", Some("x")),
-        parse("\na: &a [1]\nb: {c: *a}").unwrap().prepend("a", "x"),
+        parse("\na: &a [1]\nb: {c: *a}").unwrap().set("a", Some("x")),
         parse("\n<<: {a: 1}").unwrap().set("a", None),
     ] {
         assert!(matches!(&result, Err(Error::Yaml { reason, .. }) if reason.starts_with("line 2: ")), "{result:?}");

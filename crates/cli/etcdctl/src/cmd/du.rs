@@ -54,15 +54,11 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     out::write(usage::text(&response, history.as_ref(), session.style.format).as_bytes())
 }
 
-/// `None` if the server does not report it.
+/// `None` if the server is etcd.
 async fn history(client: &Client, request: UsageRequest) -> quorate_client::Result<Option<UsageResponse>> {
-    let request = UsageRequest { history: true, ..request };
-    // Older builds would add up the current keys again. A prefix that is unlikely to have keys detects them.
-    let prefix = [&request.prefix[..], b"\0probe"].concat().into();
-    match client.usage(UsageRequest { prefix, ..request.clone() }).await {
-        Ok(probe) if probe.is_history => Ok(Some(client.usage(request).await?).filter(|found| found.is_history)),
-        Err(error) if error.code() != Some(Code::Unimplemented) => Err(error),
-        _ => Ok(None),
+    match client.usage(UsageRequest { history: true, ..request }).await {
+        Err(error) if error.code() == Some(Code::Unimplemented) => Ok(None),
+        response => response.map(Some),
     }
 }
 

@@ -94,11 +94,10 @@ pub(crate) async fn activity(handle: &Handle, request: ActivityRequest, user: &s
     activity::merge(join_all(members(handle).into_iter().map(of_member)).await)
 }
 
-/// Whether another member answers, and runs an archiver when it is its turn. An older Quorate does not tell, and is
-/// trusted to.
+/// Whether another member answers, and runs an archiver when it is its turn.
 pub async fn can_archive(handle: &Handle, id: MemberId) -> bool {
     let observation = ask::<Observation>(handle, id, &PeerRequest::default()).await.ok().flatten();
-    observation.is_some_and(|it| it.archiver.is_none_or(|it| it.is_configured && it.failure.is_empty()))
+    observation.is_some_and(|it| it.archiver.is_some_and(|it| it.is_configured && it.failure.is_empty()))
 }
 
 fn members(handle: &Handle) -> Vec<MemberSurvey> {

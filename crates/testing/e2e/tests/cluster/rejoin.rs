@@ -154,12 +154,11 @@ async fn a_copy_of_the_configuration_does_not_replace_a_member_that_restarts() {
     original.terminate().await;
     start_until(&mut copy, "the requester does not answer at the peer URLs").await;
 
-    // An older build sends no token.
+    // Without a token, the requester cannot be found at its URLs.
     let (cluster_id, old, url) = (header.cluster_id, header.member_id, original.peer_url());
     let request = format!(r#"{{"cluster_id":{cluster_id},"peer_urls":["{url}"],"old":{old}}}"#);
     let answer = http1::post(cluster.members[0].peer_port, "/quorate/rejoin", &request).await;
-    assert!(answer.text().contains("runs an older Quorate"), "{answer:?}");
-    assert_eq!(answer.json()["Err"]["Refused"]["is_final"], true);
+    assert!(answer.status == 400 && answer.text().contains("token"), "{answer:?}");
 
     start_until(&mut cluster.members[2], "ready to serve").await;
     let stopped = copy.ended().await;

@@ -1,4 +1,4 @@
-//! Clusters of earlier builds. A person has installed those that the release 72e1f2da has written.
+//! Clusters of earlier builds. A person has installed those that the release f1e07505 has written.
 //!
 //! `applied.tar.gz` has the folders and the host of a single member, after `init`, `apply`, `add-client app` and a put.
 //! Their formats are those of f1e07505, and their authorities last until January 2037.
@@ -8,7 +8,7 @@ use std::fs;
 use testkit::command::copy;
 use testkit::project_root;
 
-const RELEASE: &str = "72e1f2da";
+const RELEASE: &str = "f1e07505";
 
 /// `prepare` installs the program in `/root/released` on a host.
 fn released_cluster(prepare: &str) -> Site {
@@ -45,7 +45,7 @@ fn hosts_with_the_tarball_get_the_program_that_applies() {
         sed 's|/usr/bin/|/usr/local/bin/|' package/usr/lib/systemd/system/etcd.service \
             >/etc/systemd/system/etcd.service",
     );
-    // That release has asked for these edits.
+    // A person has edited these hosts.
     site.host(11)
         .run("sed -i 's/^initial-cluster-state: new/initial-cluster-state: existing/' /var/lib/etcd/m1/etcd.yaml");
     site.host(12).run("echo AWS_REGION=north >>/etc/default/etcd");
@@ -68,8 +68,9 @@ fn hosts_with_the_tarball_get_the_program_that_applies() {
         let output = site.admin(&format!("cp common.good cluster/admin/common.yaml; {upgrade}"));
         assert_contains(&output, &[&format!("in place of 0.1.0 ({RELEASE})"), "set auto-compaction-retention to 2h"]);
         assert_eq!(released_members(site), 0);
-        site.host(12)
-            .run("grep -q AWS_REGION=north /etc/default/etcd; /usr/local/bin/etcdutl cluster --help | grep -q apply");
+        site.host(12).run(&format!(
+            "grep -q AWS_REGION=north /etc/default/etcd; test -z \"$(/usr/local/bin/etcd --version | grep {RELEASE})\""
+        ));
         site.assert_applied("cluster");
 
         site.admin("etcdutl cluster apply --yes --program etcdutl");

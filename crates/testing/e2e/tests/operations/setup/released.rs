@@ -1,9 +1,10 @@
-//! Clusters of the release a493e012, whose hosts have the keys of the authorities.
+//! Folders whose hosts have the keys of the authorities, and the upgrade from the last release.
 //!
-//! That release has written the folders in `released`, with `init m1=127.0.0.1:23790` and `add-client app`. Their
+//! The release a493e012 has written the folders in `released`, with `init m1=127.0.0.1:23790` and `add-client app`. Their
 //! client certificates have expired, and their authorities last until November 2035.
 
 use super::hosts::{copy_host, credentials, expect_all_refused};
+use super::restores::restore;
 use super::{Setup, mint, probe};
 use testkit::project_root;
 
@@ -26,7 +27,6 @@ async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
     for (user, folder) in [("root", "cluster/admin"), ("app", "old"), ("gone", "gone")] {
         mint::client(&setup.path("hosts/m1"), user, &setup.pair(folder));
     }
-    expect_warning_about(&setup, "any member").await;
     setup.start_all().await;
     let port = setup.cluster.members[0].client_port;
     setup
@@ -43,8 +43,13 @@ async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
     assert!(finding.contains("etcdutl cluster rotate"), "{finding}");
 
     copy_host(&setup, "m1", "before").await;
-    let begun = setup.admin("etcdutl cluster rotate 2>&1").await;
-    assert!(!begun.contains("m1 may still have"), "{begun}");
+    setup.admin("etcdutl cluster renew").await;
+    expect_no_key_of_an_authority(&setup).await;
+    setup.update_host(0).await;
+    setup.restart().await;
+    setup.expect_finding("--production", "shared-keys").await;
+
+    setup.admin("etcdutl cluster rotate").await;
     setup.expect_access("app").await;
     setup.update_host(0).await;
     setup.expect_access("../old").await;
@@ -55,12 +60,27 @@ async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
     expect_separate_keys(&setup).await;
 }
 
-/// Rotates a copy of the folders while `member` is down. Each step must warn of its build, and the last must fail.
-async fn expect_warning_about(setup: &Setup, member: &str) {
-    let warning = format!("{member} may still have an older Quorate");
-    let begun = setup.admin("cp -rp cluster copy; . copy/admin/env; etcdutl cluster rotate 2>&1").await;
-    assert!(begun.contains(&warning), "{begun}");
-    setup.refused(". copy/admin/env; etcdutl cluster rotate --finish", &warning).await;
+#[tokio::test]
+async fn a_restore_from_its_folders_gives_no_host_the_keys() {
+    let mut setup = plan("released").await;
+    mint::client(&setup.path("hosts/m1"), "root", &setup.pair("cluster/admin"));
+    setup.start_all().await;
+    setup.admin("etcdctl put k kept; etcdctl snapshot save s.db").await;
+
+    restore(&mut setup, "s.db --admin old/admin").await;
+    assert_eq!(setup.try_as("../old/admin", "etcdctl get k").await.expect("a value"), "k\nkept\n");
+    expect_no_key_of_an_authority(&setup).await;
+    // The old hosts still have them.
+    setup.expect_finding("--production", "shared-keys").await;
+}
+
+/// Asserts that for the folder of m1. The key is the end of an issuer's file.
+async fn expect_no_key_of_an_authority(setup: &Setup) {
+    for side in ["peer", "client"] {
+        let key =
+            async |folder: &str| setup.admin(&format!("tail -n 4 cluster/{folder}/authority/{side}-issuer.pem")).await;
+        assert_ne!(key("m1").await, key("admin").await);
+    }
 }
 
 /// Asserts that neither the files in `stolen` nor the current ones of m1 give a client's access.
@@ -73,16 +93,17 @@ async fn expect_separate_keys(setup: &Setup) {
 #[cfg(feature = "all")]
 mod with_tools {
     use super::super::certificates::rotate;
-    use super::{Setup, copy_host, expect_separate_keys, expect_warning_about};
+    use super::Setup;
     use quorate_client::{Client, Config};
     use std::cell::Cell;
+    use std::path::PathBuf;
     use testkit::{Member, TIMEOUT, our_program, released};
 
     /// The application connects again after this many writes, with the files that it then has.
     const WRITES_PER_CLIENT: usize = 20;
 
     #[tokio::test]
-    async fn no_request_fails_during_an_upgrade_and_a_rotation() {
+    async fn no_request_fails_during_an_upgrade_a_rotation_and_a_rollback() {
         let cluster = format!("'{}' cluster", released("etcdutl").display());
         let init = format!("{cluster} init --output cluster \"$@\"");
         let mut setup = Setup::plan_with("setup-upgrade", &["127.0.0.1"; 3], |_| init).await;
@@ -90,7 +111,6 @@ mod with_tools {
         setup.start_all().await;
         setup.admin(&format!("{cluster} add-client app --prefix /app/; cp -r cluster/app hosts")).await;
         setup.cluster.wait_for_membership().await;
-        copy_host(&setup, "m1", "before").await;
 
         let urls = setup.cluster.members.iter().map(Member::client_url);
         let config = Config::to(urls).with_tls(setup.tls("hosts/app")).with_timeout(TIMEOUT);
@@ -106,21 +126,22 @@ mod with_tools {
             }
         };
         let operate = async {
-            for number in 0..3 {
-                setup.refused("etcdutl cluster rotate", "Do the upgrade first").await;
-                setup.cluster.members[number].terminate().await;
-                if number == 2 {
-                    expect_warning_about(&setup, "m3").await;
-                }
-                setup.cluster.members[number].program = our_program();
-                setup.start_all().await;
-            }
-            setup.expect_finding("--production", "shared-keys").await;
+            switch_to(&mut setup, our_program()).await;
             rotate(&setup).await;
+            switch_to(&mut setup, released("etcd")).await;
             is_done.set(true);
         };
         tokio::join!(load, operate);
         setup.cluster.wait_until_consistent().await;
-        expect_separate_keys(&setup).await;
+    }
+
+    /// Restarts one member after the other with a program.
+    async fn switch_to(setup: &mut Setup, program: PathBuf) {
+        for number in 0..3 {
+            let member = &mut setup.cluster.members[number];
+            member.terminate().await;
+            member.program.clone_from(&program);
+            setup.start_all().await;
+        }
     }
 }

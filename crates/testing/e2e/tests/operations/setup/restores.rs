@@ -43,7 +43,9 @@ async fn an_archive_returns_with_the_old_folders_and_then_without_them() {
     let host = format!("m1=127.0.0.1:{}", setup.cluster.members[0].client_port);
     let (_, id, revision) = restore(&mut setup, &format!("backup {host}")).await;
     assert!(id != first_id && revision > first + 2);
-    setup.admin("etcdutl cluster add-client app --prefix /app/; grep -q retain=90d cluster/m1/etcd.yaml").await;
+    setup
+        .admin("etcdutl cluster add-client app --prefix /app/; grep -q '^archive-retain: 90d' cluster/m1/etcd.yaml")
+        .await;
     assert_eq!(setup.try_as("app", "etcdctl get /app/k").await.expect("a value"), "/app/k\nlater\n");
 }
 

@@ -8,7 +8,7 @@ use testkit::command::succeed;
 use testkit::project_root;
 
 /// The commit of the released chart.
-const RELEASED: &str = "72e1f2da";
+const RELEASED: &str = "f1e07505";
 
 #[test]
 fn a_release_of_the_released_chart_is_upgraded_and_changes_fail_before_the_hook() {
