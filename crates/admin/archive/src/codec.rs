@@ -231,8 +231,8 @@ fn key_lines(path: &Path) -> Result<Vec<String>, Error> {
         true => Error::Argument("a secret key was given in place of the name of its file".to_owned()),
         false => Error::file("read", path)(error),
     })?;
-    // Keys are ASCII. Dropping other bytes also removes a byte order mark, and decodes UTF-16.
-    let text: String = bytes.into_iter().filter(|byte| (1..128).contains(byte)).map(char::from).collect();
+
+    let text = syntax::text::decode_lossy(&bytes);
     let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let lines: Vec<String> = lines.map(str::to_owned).collect();
     if lines.is_empty() {

@@ -28,7 +28,7 @@ pub mod write;
 
 pub use codec::{Identities, Recipients};
 pub use error::Error;
-pub use location::{Credentials, Location, check_mounted, is_location, set_default_variables};
+pub use location::{Credentials, Location, Service, check_mounted, is_location, set_default_variables};
 pub use offline::LocalDirectory;
 pub use record::{Parent, Retain};
 pub use scratch::default_temp_dir;

@@ -19,8 +19,8 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt};
 
-pub use self::bucket::Credentials;
-use self::bucket::{Bucket, Service};
+use self::bucket::Bucket;
+pub use self::bucket::{Credentials, Service};
 pub(crate) use self::deletion::Undeleted;
 pub(crate) use self::listing::{Entry, Indexes};
 pub use self::variables::set_default_variables;

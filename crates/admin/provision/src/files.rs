@@ -20,8 +20,12 @@ pub fn failed(action: &'static str, path: &Path) -> impl Fn(io::Error) -> Error 
 }
 
 pub fn read(path: &Path) -> Result<String> {
-    let text = fs::read_to_string(path).map_err(failed("read", path))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    read_text(path).map_err(failed("read", path))
+}
+
+/// The text of a file, in any encoding that [`syntax::text::decode`] accepts.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    Ok(syntax::text::decode(&fs::read(path)?)?.into_owned())
 }
 
 pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {

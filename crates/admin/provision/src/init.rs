@@ -50,7 +50,7 @@ pub fn init(output: &Path, hosts: &[Host], choices: &Choices, warn: Warn<'_>) ->
 
 /// The location of the archive for the members. Only they can check it, and it must not hold a secret.
 pub fn archive_location(text: &str) -> Result<String> {
-    let bucket = ["s3:", "gs:", "az:"].iter().find_map(|scheme| text.strip_prefix(scheme));
+    let bucket = archive::Service::of(text).map(|(_, rest)| rest);
     match bucket.and_then(|rest| rest.strip_prefix("//")) {
         Some(rest) if rest.split('/').next().is_some_and(|it| !it.is_empty() && !it.contains(['@', ':'])) => {
             Ok(text.to_owned())

@@ -40,6 +40,7 @@ pub use choices::Choices;
 pub use clients::{Access, AddedClient, Application, Existing, add_client};
 pub use error::{Error, Skip, Warn, Warning};
 pub use files::hide_from_git;
+pub use files::read_text;
 pub use host::{Address, Host, address_in, check_name};
 pub use init::{archive_location, init};
 pub use listing::{ClientFolder, MemberFolder};

@@ -3,20 +3,14 @@
 //! An edit replaces a part of the text. It is refused unless the result differs in exactly the requested setting.
 
 use crate::error::{Error, Result};
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, StrInput};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use yaml::{Document, Layout, Setting};
 
 /// The server's limit. The parser needs up to 50 times the size of a file.
 const FILE_BYTES_MAX: usize = 1 << 20;
-/// The maximum number of nested lists and mappings.
-const DEPTH_MAX: usize = 100;
-/// The maximum size of all that aliases repeat.
-const REPEATED_BYTES_MAX: usize = 1 << 20;
-/// The maximum number of missing spaces that are added to a file.
-const SPACES_MAX: usize = 256;
 
 /// The text of a file, and the settings in its first document. Methods take names in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +19,7 @@ pub struct Settings {
     text: String,
     /// The text with all scalars overwritten, so that `#` and `,` are always syntax.
     masked: String,
-    root: Node,
+    layout: Layout,
     /// The settings that take effect, each also as one text.
     values: BTreeMap<String, (Value, Option<String>)>,
 }
@@ -37,37 +31,33 @@ impl Settings {
     }
 
     /// Like the server, this adds the spaces that YAML requires and Go's parser does not.
-    pub fn parse(path: &Path, mut text: String) -> Result<Settings> {
+    pub fn parse(path: &Path, text: String) -> Result<Settings> {
+        let invalid = |reason: String| Error::Yaml { path: path.to_owned(), reason };
         if text.len() > FILE_BYTES_MAX {
-            let reason = "it is larger than 1 MiB, which no member reads; remove what is not a setting".to_owned();
-            return Err(Error::Yaml { path: path.to_owned(), reason });
+            return Err(invalid(
+                "it is larger than 1 MiB, which no member reads; remove what is not a setting".to_owned(),
+            ));
         }
 
-        let bytes_max = text.len() + SPACES_MAX;
-        let (root, masked) = loop {
-            let mut reader = Reader::new(&text);
-            let error = match reader.root() {
-                Ok(root) => break (root, reader.masked),
-                Err(error) => error,
-            };
-            let (at, problem) = (reader.offset(*error.marker()), error.info());
-            let missing = match problem {
-                "invalid indentation" | "invalid indentation in flow construct" => Some(at),
-                "invalid indentation in quoted scalar" => {
-                    (at..text.len()).find(|&at| matches!(text.as_bytes()[..=at], [.., b'\n', b'!'..=u8::MAX]))
-                }
-                _ => problem.starts_with("comments must be separated").then_some(at),
-            };
-            let Some(at) = missing.filter(|_| text.len() < bytes_max) else {
-                let reason = format!("line {}: {problem}; correct the YAML there or above", error.marker().line());
-                return Err(Error::Yaml { path: path.to_owned(), reason });
-            };
-            text.insert(at, ' ');
+        let Document { root, text, layout, .. } = yaml::parse(&text).map_err(|error| match error {
+            yaml::Error::Syntax(line, problem) => {
+                invalid(format!("line {line}: {problem}; correct the YAML there or above"))
+            }
+            yaml::Error::Limit(line, problem) => invalid(format!("line {line}: {problem}")),
+        })?;
+        let sorted: BTreeMap<String, Value> = match root.map(|root| (root.line, to_json(&root))) {
+            None | Some((_, Value::Null)) => BTreeMap::new(),
+            Some((_, Value::Object(settings))) => settings.into_iter().collect(),
+            Some((line, _)) => return Err(invalid(format!("line {line}: settings must have the form \"key: value\""))),
         };
+
         // Among keys that differ only in case, the greatest wins.
-        let sorted: BTreeMap<_, _> = root.value.as_object().into_iter().flatten().collect();
-        let values = sorted.into_iter().map(|(key, it)| (key.to_ascii_lowercase(), (it.clone(), joined(it)))).collect();
-        Ok(Settings { path: path.to_owned(), text, masked, root, values })
+        let values = sorted.iter().map(|(key, it)| (key.to_ascii_lowercase(), (it.clone(), joined(it)))).collect();
+        let mut masked = text.clone();
+        for scalar in &layout.scalars {
+            masked.replace_range(scalar.clone(), &"x".repeat(scalar.len()));
+        }
+        Ok(Settings { path: path.to_owned(), text, masked, layout, values })
     }
 
     /// The whole file.
@@ -98,17 +88,17 @@ impl Settings {
 
     /// Gives a setting the value that it has in `source`, as it is written there, or removes it.
     pub fn copy(self, name: &str, source: &Settings) -> Result<Settings> {
-        let Some([key, value]) = source.entry(name) else {
+        let Some(Setting { key, value, .. }) = source.entry(name) else {
             let text = self.without(name);
             return self.checked(name, source.value(name).cloned(), text);
         };
 
-        let entry = &source.text[key.span.start..value.span.end];
+        let entry = &source.text[key.start..value.end];
         let text = match self.entry(name) {
-            Some([key, old]) => [&self.text[..key.span.start], entry, &self.text[old.span.end..]].concat(),
-            None if self.root.is_flow => self.with(name, &value.value.to_string()),
+            Some(Setting { key, value: old, .. }) => [&self.text[..key.start], entry, &self.text[old.end..]].concat(),
+            None if self.layout.is_flow => self.with(name, &source.value(name).unwrap_or_default().to_string()),
             None => {
-                let (before, after) = self.text.split_at(self.root.span.end);
+                let (before, after) = self.text.split_at(self.layout.end);
                 let separator = if last_line(before).is_empty() { "" } else { self.newline() };
                 [before, separator, &self.indent(), entry, self.newline(), after].concat()
             }
@@ -125,8 +115,8 @@ impl Settings {
         let text = match value {
             Some(_) if self.get(name) == value => return Ok(self),
             Some(value) => {
-                let had_quotes = self.entry(name).is_some_and(|[_, old]| self.text[old.span.clone()].starts_with('"'));
-                self.with(name, &scalar(value, had_quotes || self.root.is_flow))
+                let had_quotes = self.entry(name).is_some_and(|old| self.text[old.value.clone()].starts_with('"'));
+                self.with(name, &scalar(value, had_quotes || self.layout.is_flow))
             }
             None => self.without(name),
         };
@@ -134,30 +124,30 @@ impl Settings {
     }
 
     /// Each key with this name and its value, in file order.
-    fn entries(&self, name: &str) -> impl DoubleEndedIterator<Item = &[Node; 2]> {
-        self.root.children.as_chunks().0.iter().filter(move |[key, _]| key.name().eq_ignore_ascii_case(name))
+    fn entries(&self, name: &str) -> impl DoubleEndedIterator<Item = &Setting> {
+        self.layout.settings.iter().filter(move |setting| setting.name.eq_ignore_ascii_case(name))
     }
 
-    fn entry(&self, name: &str) -> Option<&[Node; 2]> {
-        self.entries(name).max_by_key(|[key, _]| key.name())
+    fn entry(&self, name: &str) -> Option<&Setting> {
+        self.entries(name).max_by_key(|setting| &setting.name)
     }
 
     /// The text in which a setting has this encoded value.
     fn with(&self, name: &str, yaml: &str) -> String {
-        let (text, newline, first) = (&self.text, self.newline(), self.root.children.first());
-        if let Some([key, old]) = self.entry(name) {
-            let (Range { start, end }, gap) = (key.span.start..old.span.end, &text[key.span.end..old.span.start]);
+        let (text, newline, first) = (&self.text, self.newline(), self.layout.settings.first());
+        if let Some(Setting { key, value: old, .. }) = self.entry(name) {
+            let (Range { start, end }, gap) = (key.start..old.end, &text[key.end..old.start]);
             let colon = if gap.ends_with(' ') && !gap.contains(['\r', '\n']) { gap } else { ": " };
-            let key = &text[key.span.clone()];
+            let key = &text[key.clone()];
             return [&text[..start], &self.comments(start..end), key, colon, yaml, &text[end..]].concat();
         }
         let indent = self.indent();
-        if self.root.is_flow {
-            let (before, after) = text.split_at(first.map_or(self.root.span.end - 1, |key| key.span.start));
+        if self.layout.is_flow {
+            let (before, after) = text.split_at(first.map_or(self.layout.end, |setting| setting.key.start));
             let comma = first.map(|_| format!(",{newline}{indent}")).unwrap_or_default();
             return format!("{before}\"{name}\": {yaml}{comma}{after}");
         }
-        let (before, after) = text.split_at(self.root.span.end);
+        let (before, after) = text.split_at(self.layout.end);
         let separator = if last_line(before).is_empty() { "" } else { newline };
         format!("{before}{separator}{indent}{name}: {yaml}{newline}{after}")
     }
@@ -165,8 +155,8 @@ impl Settings {
     /// The text without a setting and its duplicates.
     fn without(&self, name: &str) -> String {
         let mut text = self.text.clone();
-        for [key, value] in self.entries(name).rev() {
-            let (mut start, mut end) = (key.span.start, value.span.end);
+        for Setting { key, value, .. } in self.entries(name).rev() {
+            let (mut start, mut end) = (key.start, value.end);
             let after = text[end..].trim_start().strip_prefix(',');
             let before = self.masked[..start].trim_end().strip_suffix(',').filter(|it| !last_line(it).contains('#'));
             let comments = self.comments(start..end);
@@ -192,7 +182,7 @@ impl Settings {
     }
 
     fn indent(&self) -> String {
-        " ".repeat(self.root.children.first().map_or(0, |key| last_line(&self.text[..key.span.start]).len()))
+        " ".repeat(self.layout.settings.first().map_or(0, |first| last_line(&self.text[..first.key.start]).len()))
     }
 
     fn newline(&self) -> &'static str {
@@ -210,7 +200,7 @@ impl Settings {
     }
 
     fn refusal(&self, name: &str) -> Error {
-        let at = self.entry(name).or_else(|| self.entry("<<")).map_or(0, |[key, _]| key.span.start);
+        let at = self.entry(name).or_else(|| self.entry("<<")).map_or(0, |setting| setting.key.start);
         let reason = format!(
             "line {}: cannot change {name} on its own; write it in one line as \"{name}: VALUE\", without anchors (&) \
              or merge keys (<<)",
@@ -221,7 +211,7 @@ impl Settings {
 }
 
 fn last_line(text: &str) -> &str {
-    text.rsplit(['\r', '\n', '\u{feff}']).next().unwrap_or_default()
+    text.rsplit(['\r', '\n']).next().unwrap_or_default()
 }
 
 fn joined(value: &Value) -> Option<String> {
@@ -239,147 +229,14 @@ fn scalar(text: &str, must_quote: bool) -> String {
     if is_plain && !is_word && !must_quote { text.to_owned() } else { Value::from(text).to_string() }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Node {
-    /// Aliases and merge keys are resolved. A scalar is a string or null.
-    value: Value,
-    /// In bytes, without the comment behind it. A root without braces extends to the end of the document.
-    span: Range<usize>,
-    /// The items of a list, or keys and values in turn.
-    children: Vec<Node>,
-    is_flow: bool,
-}
-
-impl Node {
-    fn name(&self) -> &str {
-        self.value.as_str().unwrap_or_default()
+/// A scalar becomes a string or null. The last of several equal keys wins.
+fn to_json(node: &yaml::Node) -> Value {
+    match &node.value {
+        yaml::Value::Scalar { text, is_quoted: false } if yaml::is_null(text) => Value::Null,
+        yaml::Value::Scalar { text, .. } => text.as_str().into(),
+        yaml::Value::List(nodes) => nodes.iter().map(|node| to_json(node)).collect(),
+        yaml::Value::Map(entries) => entries.iter().map(|entry| (entry.key.clone(), to_json(&entry.node))).collect(),
     }
-}
-
-struct Reader<'a> {
-    text: &'a str,
-    parser: Parser<'a, StrInput<'a>>,
-    /// The byte offset of each character, because the parser counts characters.
-    offsets: Vec<usize>,
-    masked: String,
-    /// Anchored values as JSON, whose parser bounds their depth.
-    anchors: BTreeMap<usize, String>,
-    repeated_bytes: usize,
-    /// The start of the latest event.
-    marker: Marker,
-}
-
-impl<'a> Reader<'a> {
-    fn new(text: &'a str) -> Reader<'a> {
-        let body = text.trim_start_matches('\u{feff}');
-        Reader {
-            text,
-            parser: Parser::new_from_str(body),
-            offsets: body.char_indices().map(|(at, _)| text.len() - body.len() + at).collect(),
-            masked: text.to_owned(),
-            anchors: BTreeMap::new(),
-            repeated_bytes: 0,
-            marker: Marker::default(),
-        }
-    }
-
-    fn offset(&self, marker: Marker) -> usize {
-        self.offsets.get(marker.index()).copied().unwrap_or(self.text.len())
-    }
-
-    fn root(&mut self) -> std::result::Result<Node, ScanError> {
-        let mut root = self.node(0)?.unwrap_or_default();
-        if !root.value.is_object() && !root.value.is_null() {
-            return Err(ScanError::new_str(self.marker, "settings must have the form \"key: value\""));
-        }
-        if !root.is_flow {
-            root.span.end = self.offset(self.marker);
-        }
-        // The parser reports text behind the root only when it looks for a second document.
-        self.parser.by_ref().take(2).try_for_each(|event| event.map(drop))?;
-        Ok(root)
-    }
-
-    /// The next node, or `None` at the end of a list, a mapping or the text.
-    fn node(&mut self, depth: usize) -> std::result::Result<Option<Node>, ScanError> {
-        let next = self.parser.find(|it| !matches!(it, Ok((Event::StreamStart | Event::DocumentStart(_), _))));
-        let Some((event, span)) = next.transpose()? else { return Ok(None) };
-        self.marker = span.start;
-        let too_large = || ScanError::new_str(span.start, "the value has too many levels or aliases (*)");
-        let start = self.offset(span.start);
-        let mut node = Node { span: start..self.offset(span.end).max(start), ..Node::default() };
-        let source = &self.text[node.span.clone()];
-        let anchor = match event {
-            Event::Scalar(text, style, anchor, tag) => {
-                let content = content(source, style);
-                self.masked.replace_range(start + content.start..start + content.end, &"x".repeat(content.len()));
-                node.span.end = start + content.end;
-                // An omitted value is located at its colon.
-                node.span.end += usize::from(source.is_empty() && self.text[start..].starts_with(':'));
-                let is_text = style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix == "str");
-                if is_text || !matches!(&*text, "" | "~" | "null" | "Null" | "NULL") {
-                    node.value = text.into();
-                }
-                anchor
-            }
-            Event::Alias(anchor) => {
-                let json = self.anchors.get(&anchor).filter(|it| self.repeated_bytes + it.len() <= REPEATED_BYTES_MAX);
-                self.repeated_bytes += json.map_or(0, String::len);
-                node.value = json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(too_large)?;
-                0
-            }
-            Event::SequenceStart(..) | Event::MappingStart(..) if depth == DEPTH_MAX => return Err(too_large()),
-            Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
-                while let Some(child) = self.node(depth + 1)? {
-                    node.span.end = child.span.end.max(start);
-                    node.children.push(child);
-                }
-                let end = self.offset(self.marker);
-                if self.text[end..].starts_with([']', '}']) {
-                    (node.is_flow, node.span.end) = (true, end + 1);
-                }
-                node.value = match event {
-                    Event::MappingStart(..) => mapping(&node.children).into(),
-                    _ => node.children.iter().map(|item| item.value.clone()).collect(),
-                };
-                anchor
-            }
-            _ => return Ok(None),
-        };
-        self.anchors.extend((anchor > 0).then(|| (anchor, node.value.to_string())));
-        Ok(Some(node))
-    }
-}
-
-/// The part of a scalar's span that has no comments. The span includes those behind a quote or a block's header.
-fn content(source: &str, style: ScalarStyle) -> Range<usize> {
-    let end = source.trim_ascii_end().len();
-    let (quote, escapes) = match style {
-        ScalarStyle::SingleQuoted => ('\'', &["''"][..]),
-        ScalarStyle::DoubleQuoted => ('"', &["\\\\", "\\\""][..]),
-        ScalarStyle::Plain if source.starts_with([',', ']', '}']) => return 0..0,
-        ScalarStyle::Plain => return source.rfind(" #").map_or(0, |_| end)..end,
-        _ => return source[..end].find(['\r', '\n']).map_or(end, |at| at + 1)..end,
-    };
-    let start = source.find(quote).map_or(0, |at| at + 1);
-    let rest = escapes.iter().fold(source[start..].to_owned(), |rest, escape| rest.replace(escape, "xx"));
-    start..rest.find(quote).map_or(end, |at| start + at + 1)
-}
-
-/// The last of a mapping's own keys wins, then the first of the merged ones.
-fn mapping(children: &[Node]) -> Map<String, Value> {
-    let mut map = Map::new();
-    for [key, Node { value, .. }] in children.as_chunks().0 {
-        if key.name() == "<<" {
-            let merged = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-            for (key, value) in merged.iter().filter_map(Value::as_object).flatten() {
-                map.entry(key).or_insert_with(|| value.clone());
-            }
-        } else {
-            map.insert(key.name().to_owned(), value.clone());
-        }
-    }
-    map
 }
 
 #[cfg(test)]

@@ -132,12 +132,10 @@ fn write_changed(file: PathBuf, text: &str, mode: u32) -> Result<()> {
 
 /// The variables of the store at `location` among those of a process, as the text of [`VARIABLES_FILE`].
 pub fn store_variables(location: Option<&str>, all: impl Iterator<Item = (String, String)>) -> Result<String> {
-    let prefix = match location.and_then(|it| it.split_once("://")) {
-        Some(("s3", _)) => "AWS_",
-        Some(("gs", _)) => "GOOGLE_",
-        Some(("az", _)) => "AZURE_",
-        _ => return Err(Error::Argument("--copy-credentials needs an archive in a bucket".to_owned())),
+    let Some((service, _)) = location.and_then(archive::Service::of) else {
+        return Err(Error::Argument("--copy-credentials needs an archive in a bucket".to_owned()));
     };
+    let prefix = service.variable_prefix();
 
     let escape =
         |text: String| ["\\", "\"", "$", "`"].iter().fold(text, |text, it| text.replace(it, &format!("\\{it}")));

@@ -24,10 +24,10 @@ impl Destinations {
     pub fn read(admin: &Admin, given: &[String], hosts: &[(&str, &str)]) -> Result<Destinations> {
         let path = file(admin);
         let text =
-            if path.exists() { std::fs::read_to_string(&path).map_err(failed("read", &path))? } else { String::new() };
+            if path.exists() { provision::read_text(&path).map_err(failed("read", &path))? } else { String::new() };
 
         let mut destinations = Destinations::default();
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let lines = text.lines().map(str::trim);
         for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let added = destinations.add(line, &|address| Ok(address.to_owned()));
             added.map_err(|reason| Error::Argument(format!("{}: {reason}", path.display())))?;

@@ -78,8 +78,8 @@ pub fn read_folder(folder: &Path) -> Result<Files> {
             return Err(Error::Failed(text));
         }
         if !is_directory {
-            let text = fs::read_to_string(&path).map_err(failed("read the text in", &path))?;
-            files.insert(name.to_string_lossy().into_owned(), text.trim_start_matches('\u{feff}').to_owned());
+            let text = provision::read_text(&path).map_err(failed("read the text in", &path))?;
+            files.insert(name.to_string_lossy().into_owned(), text);
         }
     }
     Ok(files)

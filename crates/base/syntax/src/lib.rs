@@ -1,4 +1,4 @@
-//! The text forms that the server and the tools share: URLs, versions, ids and Go's literals.
+//! The text forms that the server and the tools share: encodings, URLs, versions, ids and Go's literals.
 //!
 //! Everything here is a pure function. Error messages are those of etcd and Go, because scripts depend on them.
 
@@ -7,6 +7,7 @@ mod error;
 pub mod go;
 pub mod member_list;
 mod shell;
+pub mod text;
 pub mod url;
 pub mod version;
 

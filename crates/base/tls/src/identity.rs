@@ -54,9 +54,8 @@ pub(crate) fn certified(pair: &Pair, certificate: &[u8], key: &[u8]) -> Result<C
 
 /// The first private key of a PEM file.
 pub(crate) fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    let text = &pem::narrow(text)[..];
-    let has = |marker: &str| text.windows(marker.len()).any(|part| part == marker.as_bytes());
-    if has("BEGIN ENCRYPTED PRIVATE KEY") || has("Proc-Type: 4,ENCRYPTED") {
+    let decoded = syntax::text::decode_lossy(text);
+    if decoded.contains("BEGIN ENCRYPTED PRIVATE KEY") || decoded.contains("Proc-Type: 4,ENCRYPTED") {
         return Err("the private key is encrypted; store it without a passphrase, as for etcd".to_owned());
     }
     let Some(key) = pem::blocks(text, &KEYS).into_iter().next() else {

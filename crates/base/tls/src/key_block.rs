@@ -18,8 +18,7 @@ impl KeyBlock {
     /// # Errors
     /// If there is no block, or it is malformed or encrypted.
     pub fn first(file: &[u8]) -> Result<KeyBlock, Unreadable> {
-        let file = &pem::narrow(file)[..];
-        let text = String::from_utf8_lossy(file);
+        let text = syntax::text::decode_lossy(file);
         let missing = || Unreadable::new("it holds no key in PEM format (no \"-----BEGIN\")");
         let mut blocks = text.split("-----BEGIN ").skip(1).filter_map(|block| block.split_once("-----"));
         let (label, body) = blocks.find(|(label, _)| *label != "EC PARAMETERS").ok_or_else(missing)?;

@@ -62,7 +62,7 @@ impl Ledger {
     /// If it has an unknown line.
     pub fn parse(path: &Path, bytes: &[u8]) -> Result<Ledger, SetupError> {
         let mut ledger = Ledger::default();
-        for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').lines()) {
+        for (number, line) in (1..).zip(syntax::text::decode_lossy(bytes).lines()) {
             match line.trim().split_once('/').map(|(state, holder)| (state, Holder::parse(holder))) {
                 Some(("issued", Some(holder))) => ledger.issue(holder),
                 Some(("revoked", Some(holder))) => ledger.revoke(holder),

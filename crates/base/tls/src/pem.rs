@@ -4,54 +4,50 @@ use crate::unreadable::Unreadable;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use locks::Mutex;
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 const NO_END: &str = "its END line is missing";
 
-/// The file as ASCII, if it is PEM in UTF-16, as Windows PowerShell writes it. Other files are unchanged.
-pub(crate) fn narrow(bytes: &[u8]) -> Cow<'_, [u8]> {
-    const BEGIN: &[u8] = b"-\0B\0E\0G\0I\0N\0";
-    match bytes.windows(BEGIN.len()).any(|part| part == BEGIN) {
-        true => bytes.iter().copied().filter(|byte| matches!(byte, 1..0x80)).collect(),
-        false => bytes.into(),
-    }
-}
-
 /// The contents of all blocks with one of `labels`, such as `CERTIFICATE`, in file order.
 ///
 /// Other blocks and surrounding text are skipped. As in Go, blocks may have headers, and a block that is interrupted by
-/// the next BEGIN line is ignored. Unlike in Go, lines may be indented, a byte order mark may come first, and the
-/// file may be in UTF-16.
+/// the next BEGIN line is ignored. Unlike in Go, lines may be indented, and may begin with the byte order mark of a
+/// joined file.
 pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unreadable>> {
+    let file = syntax::text::decode_lossy(bytes);
     let mut blocks = Vec::new();
-    let mut open: Option<(&str, Vec<u8>)> = None;
-    for line in narrow(bytes).split(|byte| *byte == b'\n') {
+    let mut open: Option<(&str, String)> = None;
+
+    for line in file.split('\n') {
         // Joining files without a final line break puts two markers on one line.
         let (end, begin) = line.split_at(joint(line).unwrap_or(line.len()));
         for line in [end, begin] {
-            let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
-            if let Some(line) = line.strip_prefix(b"-----BEGIN ") {
-                let label = labels.iter().find(|label| line.strip_suffix(b"-----") == Some(label.as_bytes()));
-                open = label.map(|label| (*label, Vec::new()));
-            } else if let Some(line) = line.strip_prefix(b"-----END ") {
-                let closed = open.take_if(|(label, _)| line.strip_suffix(b"-----") == Some(label.as_bytes()));
+            let line = line.trim_start_matches('\u{feff}').trim_ascii();
+            if let Some(line) = line.strip_prefix("-----BEGIN ") {
+                let label = labels.iter().find(|label| line.strip_suffix("-----") == Some(label));
+                open = label.map(|label| (*label, String::new()));
+            } else if let Some(line) = line.strip_prefix("-----END ") {
+                let closed = open.take_if(|(label, _)| line.strip_suffix("-----") == Some(label));
                 blocks.extend(closed.map(|(_, text)| decode(&text)));
             } else if let Some((_, text)) = &mut open
-                && !line.contains(&b':')
+                && !line.contains(':')
             {
-                text.extend(line.iter().filter(|byte| !byte.is_ascii_whitespace()));
+                text.extend(line.split_ascii_whitespace());
             }
         }
+    }
+
+    // A revocation list that was appended in another encoding must not be overlooked.
+    if !blocks.is_empty() && file.contains('\0') {
+        blocks.push(Err(Unreadable::new("a part of the file is not text; save all of it as UTF-8")));
     }
     blocks.extend(open.map(|_| Err(Unreadable::new(NO_END))));
     blocks
 }
 
 /// The offset of a BEGIN marker that follows an END marker.
-fn joint(line: &[u8]) -> Option<usize> {
-    const JOINT: &[u8] = b"----------BEGIN ";
-    line.windows(JOINT.len()).position(|part| part == JOINT).map(|at| at + "-----".len())
+fn joint(line: &str) -> Option<usize> {
+    line.find("----------BEGIN ").map(|at| at + "-----".len())
 }
 
 /// Like [`blocks`], for certificates. As in Go, malformed blocks are skipped, unless there is no other. A file that
@@ -84,7 +80,7 @@ pub(crate) fn encode(certificate: &[u8]) -> String {
     format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
 }
 
-fn decode(text: &[u8]) -> Result<Vec<u8>, Unreadable> {
+fn decode(text: &str) -> Result<Vec<u8>, Unreadable> {
     STANDARD.decode(text).map_err(|error| Unreadable::new(format!("it is not base64: {error}")))
 }
 
@@ -104,6 +100,13 @@ mod tests {
             let file: Vec<u8> = text.encode_utf16().flat_map(encode).collect();
             assert_eq!(blocks(&file, &["CRL"]), [Ok(vec![1, 2, 3]), Ok(vec![1, 2, 3])]);
         }
+    }
+
+    #[test]
+    fn a_block_in_a_second_encoding_is_an_error() {
+        let text = "-----BEGIN CRL-----\nAQID\n-----END CRL-----\n";
+        let file: Vec<u8> = text.bytes().chain(text.encode_utf16().flat_map(u16::to_le_bytes)).collect();
+        assert!(matches!(blocks(&file, &["CRL"])[..], [Ok(_), Err(_)]));
     }
 
     #[test]

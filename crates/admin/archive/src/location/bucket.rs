@@ -36,8 +36,11 @@ pub enum Credentials {
 /// The kinds of store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
+    /// `s3://`
     S3,
+    /// `gs://`
     Google,
+    /// `az://`
     Azure,
 }
 
@@ -47,6 +50,12 @@ impl Service {
         let (scheme, rest) = location.split_once(':')?;
         let all = [("s3", Service::S3), ("gs", Service::Google), ("az", Service::Azure)];
         all.into_iter().find(|(name, _)| scheme.eq_ignore_ascii_case(name)).map(|(_, service)| (service, rest))
+    }
+
+    /// The beginning of the names of its variables, such as `AWS_`.
+    pub fn variable_prefix(self) -> &'static str {
+        let [_, prefix, ..] = self.words();
+        prefix
     }
 
     /// Its name, the prefix of its variables, the rest of the one for the endpoint, and those for the keys.

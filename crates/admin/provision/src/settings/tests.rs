@@ -7,7 +7,7 @@ fn parse(text: &str) -> Result<Settings> {
 #[test]
 fn settings_are_read_as_the_server_reads_them() {
     for text in [
-        "\u{feff}#é\r\n'a' : \"1,\\x32\"  # c\r\nb:\r\n  a: 0",
+        "#é\r\n'a' : \"1,\\x32\"  # c\r\nb:\r\n  a: 0",
         "a: 0\na: [1, 2]\nA: 0\n---\na: 0",
         "b: &b 1,2\nA: *b",
         "b: &b {a: [1, 2]}\n<<: [*b, {a: 0}]",

@@ -94,7 +94,7 @@ pub fn open(folder: &Path, path: &Path) -> io::Result<File> {
 pub fn read(folder: &Path, path: &Path) -> Result<Option<String>> {
     let mut bytes = Vec::new();
     match open(folder, path).and_then(|file| file.take(TEXT_BYTES_MAX).read_to_end(&mut bytes)) {
-        Ok(_) => Ok(Some(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned())),
+        Ok(_) => Ok(Some(syntax::text::decode_lossy(&bytes).into_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed("read", path)(error)),
     }

@@ -8,8 +8,6 @@
 mod paths;
 mod read;
 mod scalar;
-mod spacing;
-mod yaml;
 
 use super::ignored::{Ignored, intended};
 use super::table::{FILE_ONLY, FLAGS, Flag, keys};
@@ -31,6 +29,9 @@ const WITHOUT_FLAG: [&str; 2] = ["discovery-fallback", "grpc-additional-server-o
 const NANOSECONDS_PLAUSIBLE: i64 = 1_000_000;
 /// The maximum number of warnings about a file.
 const WARNINGS_MAX: usize = 1_000;
+
+/// A line number and an error message.
+type Problem = (usize, String);
 
 /// The parsed configuration file.
 pub(crate) struct Settings {
@@ -60,9 +61,8 @@ impl Settings {
             locations: BTreeMap::new(),
         };
         let at = |(line, reason): (usize, String)| format!("{path}:{line}: {reason}");
-        let text = read::decode(content).map_err(at)?;
-        let document = yaml::parse(&text).or_else(|error| yaml::parse(&spacing::add(&text).ok_or(error)?));
-        let document = document.map_err(|error| match error {
+        let text = syntax::text::decode(content).map_err(|error| at((error.line(), error.to_string())))?;
+        let document = yaml::parse(&text).map_err(|error| match error {
             yaml::Error::Syntax(line, reason) => at(explain(&text, line, &reason)),
             yaml::Error::Limit(line, reason) => at((line, reason)),
         })?;
@@ -71,7 +71,7 @@ impl Settings {
         Ok(settings)
     }
 
-    fn fill(&mut self, document: &Document, text: &str) -> Result<(), yaml::Problem> {
+    fn fill(&mut self, document: &Document, text: &str) -> Result<(), Problem> {
         if let Some(line) = document.next {
             self.warn("only the part of the configuration file before the second --- is read", line, "---", "");
         }
@@ -83,7 +83,7 @@ impl Settings {
 
         match document.root.as_deref() {
             None => self.warn_empty(),
-            Some(Node { value: Tree::Scalar { text, is_quoted: false }, .. }) if scalar::is_null(text) => {
+            Some(Node { value: Tree::Scalar { text, is_quoted: false }, .. }) if yaml::is_null(text) => {
                 self.warn_empty();
             }
             Some(Node { value: Tree::Map(entries), .. }) => self.section("", entries)?,
@@ -98,7 +98,7 @@ impl Settings {
     }
 
     /// Reads the keys of a section. `section` ends with a dot, or is empty for the top level.
-    fn section(&mut self, section: &str, entries: &[Entry]) -> Result<(), yaml::Problem> {
+    fn section(&mut self, section: &str, entries: &[Entry]) -> Result<(), Problem> {
         let mut winners = BTreeMap::new();
         for (number, entry) in entries.iter().enumerate() {
             let winner = winners.entry(entry.key.to_ascii_lowercase()).or_insert(number);
@@ -128,7 +128,7 @@ impl Settings {
             if FLAGS.iter().flat_map(keys).any(|known| known.starts_with(&inner)) {
                 match &entry.node.value {
                     Tree::Map(entries) => self.section(&inner, entries)?,
-                    Tree::Scalar { text, .. } if scalar::is_null(text) => {}
+                    Tree::Scalar { text, .. } if yaml::is_null(text) => {}
                     _ => return Err((entry.line, format!("{key}: it is a section; {}", section_hint(&inner)))),
                 }
                 continue;
@@ -153,7 +153,7 @@ impl Settings {
         Ok(())
     }
 
-    fn set(&mut self, flag: &'static Flag, key: String, entry: &Entry) -> Result<(), yaml::Problem> {
+    fn set(&mut self, flag: &'static Flag, key: String, entry: &Entry) -> Result<(), Problem> {
         let value = value(flag, &entry.node);
         let value = value.map_err(|reason| (entry.line, format!("{key}: {reason}{}", hint::in_file(flag))))?;
         let Some(value) = value else { return Ok(()) };
@@ -196,7 +196,7 @@ impl Settings {
     }
 
     fn warn_unknown(&mut self, key: &str, entry: &Entry) {
-        let is_empty = matches!(&entry.node.value, Tree::Scalar { text, .. } if scalar::is_null(text));
+        let is_empty = matches!(&entry.node.value, Tree::Scalar { text, .. } if yaml::is_null(text));
         // A hint is costly to compute.
         let is_logged = self.records.len() <= WARNINGS_MAX;
         if is_logged && !is_empty && WITHOUT_FLAG.iter().all(|known| !known.eq_ignore_ascii_case(key)) {
@@ -242,8 +242,8 @@ fn section_hint(section: &str) -> String {
 fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
     let text = match &node.value {
         // A template with an unset variable must not turn encryption off.
-        Tree::Scalar { text, .. } if scalar::is_null(text) && flag.name == "archive-recipient" => "",
-        Tree::Scalar { text, is_quoted: false } if scalar::is_null(text) => return Ok(None),
+        Tree::Scalar { text, .. } if yaml::is_null(text) && flag.name == "archive-recipient" => "",
+        Tree::Scalar { text, is_quoted: false } if yaml::is_null(text) => return Ok(None),
         Tree::Scalar { text, .. } => text.as_str(),
         Tree::List(nodes) => return list(flag, nodes).map(Some),
         Tree::Map(_) => return Err("it takes one value, not keys with values".to_owned()),
@@ -296,7 +296,7 @@ fn list(flag: &Flag, nodes: &[std::rc::Rc<Node>]) -> Result<Value, String> {
 }
 
 /// Explains a YAML syntax error, with specific advice for common mistakes.
-fn explain(text: &str, line: usize, reason: &str) -> yaml::Problem {
+fn explain(text: &str, line: usize, reason: &str) -> Problem {
     let lines: Vec<&str> = text.lines().collect();
     if let Some(at) = lines.iter().position(|line| line.trim_start().starts_with("//")) {
         return (at + 1, "a comment begins with #, not with //".to_owned());

@@ -76,7 +76,6 @@ fn encoding_and_whitespace_do_not_matter() {
             ("Windows line endings", sample.replace('\n', "\r\n").into_bytes()),
             ("UTF-16", marked(b"\xFF\xFE", &utf16(u16::to_le_bytes))),
             ("UTF-16, big-endian", marked(b"\xFE\xFF", &utf16(u16::to_be_bytes))),
-            ("UTF-16 without a mark", utf16(u16::to_le_bytes)),
             ("spaces at the ends of lines", sample.replace('\n', "  \n").into_bytes()),
             ("trailing tabs", sample.replace('\n', "\t\n").into_bytes()),
             ("no final newline", sample.trim_end().as_bytes().to_vec()),
@@ -85,6 +84,18 @@ fn encoding_and_whitespace_do_not_matter() {
             assert_eq!(read(content).map(|(config, _)| config), Ok(expected.clone()), "{form}: {sample}");
         }
     }
+}
+
+#[test]
+fn a_nul_does_not_end_the_settings() {
+    let message =
+        read("# UTF-16 without a mark\nname: a".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
+    assert!(message.unwrap_err().contains(":1: it is not text in UTF-8"));
+}
+
+#[test]
+fn json_may_escape_every_character() {
+    assert_eq!(config(r#"{"name": "\u00e9\ud83d\ude00 \\ud83d\\ude00"}"#).name, r"é😀 \ud83d\ude00");
 }
 
 #[test]

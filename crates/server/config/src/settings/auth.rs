@@ -27,8 +27,8 @@ pub(super) fn settings(values: &Values, read: Read<'_>, records: &mut Vec<Record
 /// # Errors
 /// If it is not one line of a valid length.
 pub fn password_in_file(content: &[u8]) -> Result<String, String> {
-    let text =
-        str::from_utf8(content).unwrap_or_default().trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let text = syntax::text::decode(content).unwrap_or_default();
+    let text = text.trim_end_matches(['\r', '\n']);
     if !(1..=PASSWORD_BYTES_MAX).contains(&text.len()) || text.contains(char::is_control) {
         return Err(format!(
             "the file must have one line in UTF-8, with a password of 1 to {PASSWORD_BYTES_MAX} bytes"

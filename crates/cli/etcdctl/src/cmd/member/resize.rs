@@ -66,12 +66,14 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     if path.is_empty() {
         return resize(matches, connect(matches).await?, &wanted, None).await;
     }
-    let previous = match std::fs::read_to_string(&path) {
+    let previous = match std::fs::read(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             check_takeover(&wanted).await?;
             return out::line(&format!("{path} does not exist, so the members stay as they are."));
         }
-        text => text.map_err(|error| error.to_string()).and_then(|text| List::parse(&text)),
+        file => {
+            file.map_err(|error| error.to_string()).and_then(|file| List::parse(&syntax::text::decode_lossy(&file)))
+        }
     };
     let previous = previous.map_err(|reason| Failure::arguments(format!("--previous {path}: {reason}")))?;
     if !wanted.includes(&previous) && !previous.includes(&wanted) {

@@ -1,4 +1,4 @@
-//! Reads and decodes the configuration file. Accepts a byte-order mark, UTF-16 and Windows line endings.
+//! Reads the configuration file, and the small files that flags name.
 
 use std::io::{Error, ErrorKind, Read as _};
 
@@ -38,45 +38,6 @@ fn explain(error: &Error) -> String {
     }
 }
 
-/// The text of a file in UTF-8 or UTF-16, without a byte-order mark.
-///
-/// # Errors
-/// The number of the line that cannot be decoded, and a message.
-pub(crate) fn decode(content: &[u8]) -> Result<String, (usize, String)> {
-    let text = match content {
-        [0xFF, 0xFE, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // YAML contains no NUL characters, so a zero byte indicates UTF-16.
-        [_, 0, ..] => utf16(content, u16::from_le_bytes),
-        [0, _, ..] => utf16(content, u16::from_be_bytes),
-        _ => match std::str::from_utf8(content) {
-            Ok(text) => Ok(text.to_owned()),
-            Err(error) => Err(lines(&content[..error.valid_up_to()])),
-        },
-    };
-    match text {
-        Ok(text) => Ok(text.strip_prefix('\u{FEFF}').map(str::to_owned).unwrap_or(text)),
-        Err(line) => Err((line, "the text is neither UTF-8 nor UTF-16; save the file as UTF-8".to_owned())),
-    }
-}
-
-fn utf16(content: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, usize> {
-    let (pairs, rest) = content.as_chunks::<2>();
-    let mut text = String::with_capacity(pairs.len());
-    for letter in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        match letter {
-            Ok(letter) => text.push(letter),
-            Err(_) => return Err(lines(text.as_bytes())),
-        }
-    }
-    if rest.is_empty() { Ok(text) } else { Err(lines(text.as_bytes())) }
-}
-
-/// The number of the line that follows this text.
-fn lines(before: &[u8]) -> usize {
-    before.iter().filter(|byte| **byte == b'\n').count() + 1
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -97,13 +58,5 @@ mod tests {
         }
         let denied = explain(&ErrorKind::PermissionDenied.into());
         assert!(denied.contains("the user that runs etcd must be able to read it"), "{denied}");
-    }
-
-    #[test]
-    fn text_in_another_encoding_is_refused_with_its_line() {
-        assert_eq!(decode(b"a: 1\n# \xFCber\n").unwrap_err().0, 2);
-        assert_eq!(decode(b"\xFF\xFEa\0\n\0\x00\xD8").unwrap_err().0, 2, "unpaired surrogate");
-        assert_eq!(decode(b"\xFF\xFEa\0\n").unwrap_err().0, 1, "incomplete code unit");
-        assert_eq!(decode(b""), Ok(String::new()));
     }
 }

@@ -1,10 +1,5 @@
 //! Parses nulls, booleans and integers by the rules of YAML 1.1, as etcd does.
 
-/// Whether the scalar is null.
-pub(crate) fn is_null(text: &str) -> bool {
-    matches!(text, "" | "~" | "null" | "Null" | "NULL")
-}
-
 /// Parses a boolean. YAML has more spellings than the command line.
 pub(crate) fn boolean(text: &str) -> Option<bool> {
     match text {

@@ -16,7 +16,7 @@ impl List {
     /// Parses `name=url,name=url`. A repeated name adds a URL.
     pub fn parse(text: &str) -> Result<List, String> {
         let mut list: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for item in text.trim_start_matches('\u{feff}').split(',').map(str::trim) {
+        for item in text.split(',').map(str::trim) {
             let (name, url) = item.split_once('=').ok_or_else(|| format!("{item:?} is not NAME=PEER-URL"))?;
             let url = Url::parse(url).map_err(|error| error.to_string())?.to_string();
             if list.values().any(|urls| urls.contains(&url)) {
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_list_names_each_url_once() {
-        assert_eq!(List::parse("\u{feff}m2=http://m2:2380, m1=http://m1:2380\r\n"), Ok(list(&[1, 2])));
+        assert_eq!(List::parse("m2=http://m2:2380, m1=http://m1:2380\r\n"), Ok(list(&[1, 2])));
         for (text, reason) in [("", "NAME=PEER-URL"), ("3", "NAME=PEER-URL"), ("a=http://a:1,b=http://a:1", "twice")] {
             assert!(List::parse(text).unwrap_err().contains(reason));
         }
