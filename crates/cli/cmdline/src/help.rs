@@ -167,32 +167,5 @@ const DISTANCE_MAX: usize = 2;
 
 fn is_near(word: &str, name: &str) -> bool {
     let word = word.to_lowercase();
-    name.starts_with(&word) || distance(&word, name) <= DISTANCE_MAX
-}
-
-/// The Levenshtein distance.
-fn distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (above, a) in left.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = above + 1;
-        for (at, b) in right.iter().enumerate() {
-            let changed = diagonal + usize::from(a != *b);
-            diagonal = row[at + 1];
-            row[at + 1] = changed.min(row[at] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_distance_counts_edits() {
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("", "get"), 3);
-    }
+    name.starts_with(&word) || strsim::levenshtein(&word, name) <= DISTANCE_MAX
 }

@@ -8,10 +8,7 @@ use crate::holder::parsed;
 use crate::setup_error::SetupError;
 use rcgen::{CertificateParams, KeyPair, SigningKey};
 use rustls::pki_types::CertificateDer;
-use x509_parser::asn1_rs::{Any, FromDer};
 
-const BIT_STRING: u8 = 0x03;
-const SEQUENCE: u8 = 0x30;
 /// The position of the issuer in a `TBSCertificate` of version 3 (RFC 5280, section 4.1).
 const ISSUER_FIELD: usize = 3;
 
@@ -22,24 +19,29 @@ impl Issuer {
         key: &KeyPair,
     ) -> Result<CertificateDer<'static>, SetupError> {
         let draft = parameters.signed_by(key, &self.signer).map_err(SetupError::generate)?;
-        let (own, parts) = (parsed(&self.chain[0]).expect("it has been parsed before"), elements(draft.der()));
-        let mut fields = elements(parts[0]);
-        fields[ISSUER_FIELD] = own.subject().as_raw();
-        let signed = tagged(SEQUENCE, &fields);
-        let signature = self.signer.key().sign(&signed).map_err(SetupError::generate)?;
-        Ok(tagged(SEQUENCE, &[&signed, parts[1], &tagged(BIT_STRING, &[&[0], &signature])]).into())
+        let own = parsed(&self.chain[0]).expect("it has been parsed before");
+
+        let mut parts = elements(draft.der());
+        let [content, _algorithm, signature] = &mut parts[..] else { unreachable!("a certificate has three parts") };
+        let mut fields = elements(content);
+        fields[ISSUER_FIELD] = own.subject().as_raw().to_vec();
+        *content = sequence(&fields);
+
+        let signed = self.signer.key().sign(content).map_err(SetupError::generate)?;
+        *signature = yasna::construct_der(|writer| writer.write_bitvec_bytes(&signed, 8 * signed.len()));
+        Ok(sequence(&parts).into())
     }
 }
 
 /// The encoded elements of a sequence.
-fn elements(sequence: &[u8]) -> Vec<&[u8]> {
-    let mut rest = Any::from_der(sequence).expect("rcgen writes DER").1.data;
-    std::iter::from_fn(|| rest.split_off(..rest.len() - Any::from_der(rest).ok()?.0.len())).collect()
+fn elements(sequence: &[u8]) -> Vec<Vec<u8>> {
+    let elements = yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|element| element.read_der()));
+    elements.expect("rcgen writes DER")
 }
 
-fn tagged(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let content = parts.concat();
-    let length: Vec<u8> = content.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
-    let long_form = (content.len() >= 0x80).then_some(0x80 | length.len() as u8);
-    [tag].into_iter().chain(long_form).chain(length).chain(content).collect()
+/// The reverse of [`elements`].
+fn sequence(elements: &[Vec<u8>]) -> Vec<u8> {
+    yasna::construct_der(|writer| {
+        writer.write_sequence(|sequence| elements.iter().for_each(|element| sequence.next().write_der(element)));
+    })
 }

@@ -68,7 +68,8 @@ fn removed(name: &str) -> &'static str {
 pub(crate) fn closest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let letters = typed.chars().count();
     let similar = names.filter(|known| known.len().abs_diff(letters) <= TYPOS_MAX);
-    let close = similar.map(|known| (distance(typed, known), known)).filter(|(edits, _)| *edits <= TYPOS_MAX);
+    let close =
+        similar.map(|known| (strsim::levenshtein(typed, known), known)).filter(|(edits, _)| *edits <= TYPOS_MAX);
     close.min().map(|(_, known)| known)
 }
 
@@ -108,33 +109,9 @@ pub(crate) fn switch(before: &str, word: &str) -> String {
     format!("a boolean flag takes its value after =, as in {before}={word}")
 }
 
-/// The Levenshtein distance.
-fn distance(one: &str, other: &str) -> usize {
-    let other: Vec<char> = other.chars().collect();
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (number, letter) in one.chars().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], number + 1);
-        for (at, wanted) in other.iter().enumerate() {
-            let changed = diagonal + usize::from(letter != *wanted);
-            diagonal = row[at + 1];
-            row[at + 1] = changed.min(row[at] + 1).min(row[at + 1] + 1);
-        }
-    }
-    row[other.len()]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn edit_distance() {
-        for (one, other, edits) in
-            [("", "", 0), ("a", "", 1), ("name", "nane", 1), ("urls", "url", 1), ("abc", "acb", 2)]
-        {
-            assert_eq!((distance(one, other), distance(other, one)), (edits, edits), "{one} {other}");
-        }
-    }
 
     #[test]
     fn the_closest_flag_is_suggested() {
