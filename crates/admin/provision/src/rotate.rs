@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::future::join_all;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{ClientCertificate, MemberSurvey, SurveyRequest};
+use proto::quoratepb::{ClientCertificate, Identities, MemberSurvey, SurveyRequest};
 use tls::{Issuer, authority_ids};
 
 use crate::admin::{
@@ -30,8 +30,6 @@ use crate::running::{self, Running};
 use crate::update::{self, Changes, Renewed};
 use crate::{files, issue};
 
-/// The lines of this metric are 1 for each file of `authority/` that is from the first step.
-const ROTATION_METRIC: &str = "quorate_tls_rotation_in_progress{";
 /// A member reads its files once a second.
 const CHECKS_MAX: usize = 8;
 const CHECK_PAUSE: Duration = Duration::from_millis(250);
@@ -274,28 +272,40 @@ async fn check_member(
     let client =
         running::client(admin, update::client_urls(member), trusted.to_owned()).map_err(|error| problem(&error))?;
 
-    let (peer_is_new, mut reason) = (admin.issuer("peer").is_ok_and(|it| it.has_predecessor()), String::new());
+    let is_peer_new = admin.issuer("peer").is_ok_and(|it| it.has_predecessor());
+
+    let mut reason = "";
     for _ in 0..CHECKS_MAX {
-        // Unlike a page, a call is repeated until the member has issued its certificate.
+        // The call is repeated until the member has issued its certificate.
         let surveyed = running::survey(&client, SurveyRequest { local: true, ..SurveyRequest::default() }).await;
         let survey = surveyed.map_err(|error| match troubles(&error).first() {
             Some(it) if running::is_unknown_authority(it) => problem(&"its certificate is from the old one"),
             Some(it) => problem(&it.reason),
             None => problem(&error),
         })?;
-        let lacks_trust =
-            survey.iter().filter_map(inspect::identities_of).any(|it| !it.client_authorities.contains(&authority.id()));
-        // The metric does not know the generations of a company's authority, but an older member has nothing else.
-        let has_told = survey.iter().any(|it| inspect::identities_of(it).is_some());
-        let is_new = |line: &str| line.ends_with(" 1") || (has_told && line.contains("/client-"));
-        let is_complete =
-            |page: &str| !peer_is_new || page.lines().filter(|it| it.starts_with(ROTATION_METRIC)).all(is_new);
-        reason = match client.metrics().await {
-            Ok(page) if is_complete(&page) && !lacks_trust => return Ok(survey),
-            Ok(_) => "only some of its files are new".to_owned(),
-            Err(error) => error.to_string(),
-        };
+
+        // A member of etcd tells nothing, and is judged by its certificate alone.
+        let identities = survey.iter().find_map(inspect::identities_of);
+        let Some(obstacle) = identities.and_then(|it| obstacle(it, authority, is_peer_new)) else { return Ok(survey) };
+        reason = obstacle;
         tokio::time::sleep(CHECK_PAUSE).await;
     }
     Err(problem(&reason))
+}
+
+/// Why the last step could cut off a member that has told this about itself.
+fn obstacle(member: &Identities, authority: &Issuer, is_peer_new: bool) -> Option<&'static str> {
+    const INCOMPLETE: &str = "only some of its files are new";
+    if !member.client_authorities.contains(&authority.id()) {
+        return Some(INCOMPLETE);
+    }
+    if !is_peer_new {
+        return None;
+    }
+
+    match member.is_peer_port_rotating {
+        Some(true) => None,
+        Some(false) => Some(INCOMPLETE),
+        None => Some("it does not tell which files its peer port has; upgrade it"),
+    }
 }

@@ -640,6 +640,10 @@ pub struct Identities {
     /// The certificates with which clients have connected to it, unless they were replaced.
     #[prost(message, repeated, tag = "7")]
     pub clients: ::prost::alloc::vec::Vec<ClientCertificate>,
+    /// Whether its peer port has all files of the first step of a rotation. It is absent if the member does not issue the
+    /// certificate of that port, or is too old to tell.
+    #[prost(bool, optional, tag = "8")]
+    pub is_peer_port_rotating: ::core::option::Option<bool>,
 }
 /// A certificate with which a client has connected.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -54,6 +54,8 @@ struct Managed {
     issuer: Option<Issuer>,
     /// The content of the file of trusted authorities.
     trusted: Vec<u8>,
+    /// Whether the certificate and the trusted authorities are both from the first step of a rotation.
+    is_rotating: bool,
     pair: Pair,
     subject: Subject,
     /// The hosts in the advertised URLs.
@@ -138,6 +140,7 @@ impl Renewals {
             names: distinct(|it| it.subject.hosts.clone()),
             missing_names: distinct(Managed::missing),
             client_authorities: for_clients.flat_map(|it| tls::authority_ids(&it.trusted)).collect(),
+            is_peer_port_rotating: all().find(|it| !it.side.prefix.is_empty()).map(|it| it.is_rotating),
             ..Identities::default()
         };
         if !identity.missing_names.is_empty() && self.errors.due("", Instant::now()).is_some() {
@@ -190,10 +193,13 @@ impl Managed {
             return Err(SetupError::Generate(lacks_names(&missing)));
         }
         let issued = issuer.renew(&self.pair, &subject, now)?;
-        ROTATING.with_label_values(&[self.file.display().to_string()]).set(issuer.has_predecessor().into());
+
+        self.is_rotating = issuer.has_predecessor();
+        ROTATING.with_label_values(&[self.file.display().to_string()]).set(self.is_rotating.into());
         if let Some((file, Ok(trusted))) = self.side.authorities.as_ref().map(|file| (file, fs::read(file))) {
             let is_rotating = issuer.is_trusted_with_predecessor(&trusted);
             ROTATING.with_label_values(&[file.display().to_string()]).set(is_rotating.into());
+            self.is_rotating &= is_rotating;
             self.trusted = trusted;
         }
         Ok(issued)
@@ -229,6 +235,7 @@ fn managed(config: &Config, audit: Option<audit::Log>) -> Vec<Managed> {
             file: side.issuer.clone()?,
             issuer: None,
             trusted: Vec::new(),
+            is_rotating: false,
             pair: Pair { certificate: side.certificate.clone()?, key: side.key.clone()? },
             subject: Subject { holder: None, name: name.clone(), hosts: hosts(urls), lifetime },
             advertised: advertised.iter().filter(|it| it.is_secure()).filter_map(|it| host_name(it.host())).collect(),
