@@ -41,7 +41,7 @@ fn load(file: &Path, directory: &Path, module: ItemPath, modules: &mut Modules) 
     let source = Source::parse(&text).with_context(|| format!("cannot parse {}", file.display()))?;
     for child in &source.children {
         let below = directory.join(child);
-        let file = Some(below.join("mod.rs")).filter(|file| file.is_file()).unwrap_or(below.with_extension("rs"));
+        let file = below.with_extension("rs");
         load(&file, &below, [&module[..], std::slice::from_ref(child)].concat(), modules)?;
     }
     modules.insert(module, source);

@@ -117,7 +117,7 @@ async fn spans_of_all_operations(program: PathBuf) -> String {
 #[tokio::test]
 async fn spans_have_etcds_names_and_attributes() {
     let spans = spans_of_all_operations(our_program()).await;
-    assert!(spans == include_str!("spans.txt"), "the spans differ from spans.txt:\n{spans}");
+    assert!(spans == include_str!("traces/spans.txt"), "the spans differ from spans.txt:\n{spans}");
 }
 
 #[tokio::test]
