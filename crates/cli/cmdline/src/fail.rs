@@ -128,36 +128,3 @@ impl From<std::io::Error> for Failure {
         Failure::new(Exit::Io, error)
     }
 }
-
-impl From<archive::Error> for Failure {
-    fn from(error: archive::Error) -> Failure {
-        Failure::new(if matches!(error, archive::Error::Argument(_)) { Exit::BadArguments } else { Exit::Error }, error)
-    }
-}
-
-impl From<offline::Error> for Failure {
-    fn from(error: offline::Error) -> Failure {
-        Failure::new(Exit::Error, error)
-    }
-}
-
-impl From<past::Error> for Failure {
-    fn from(error: past::Error) -> Failure {
-        match error {
-            past::Error::Client(error) => error.into(),
-            past::Error::Archive(error) => error.into(),
-            past::Error::Reading(error) => error.into(),
-            _ => Failure::new(Exit::Error, error),
-        }
-    }
-}
-
-impl From<changes::Error> for Failure {
-    fn from(error: changes::Error) -> Failure {
-        match error {
-            changes::Error::Client(error) => error.into(),
-            changes::Error::WatchEnded => Failure::new(Exit::Interrupted, error),
-            _ => Failure::new(Exit::Error, error),
-        }
-    }
-}

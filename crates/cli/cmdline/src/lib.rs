@@ -8,7 +8,6 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-pub mod archive_flags;
 pub mod cancellation;
 pub mod cli;
 pub mod confirm;

@@ -49,7 +49,7 @@ impl Progress {
     }
 
     /// A function that replaces the text, for other threads.
-    pub(crate) fn setter(&self) -> Arc<dyn Fn(String) + Send + Sync> {
+    pub fn setter(&self) -> Arc<dyn Fn(String) + Send + Sync> {
         let shown = self.text.clone();
         Arc::new(move |text| *shown.lock() = text)
     }

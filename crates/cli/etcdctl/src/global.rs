@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use cmdline::archive_flags::PARENT_ENDPOINT_VARIABLE;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind, trimmed};
 use cmdline::format::Format;
 use cmdline::{log, out};
+use etcdutl::archive_flags::PARENT_ENDPOINT_VARIABLE;
 use quorate_client::{Client, Config, Credentials};
 use syntax::go;
 

@@ -4,10 +4,11 @@ mod prune;
 
 use std::path::{Path, PathBuf};
 
+use crate::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, READING, TEMP_DIR, TIMELINE, given};
+use crate::failure;
 use archive::read::{Archive, Listing, Range, Restored, Target, Verified};
 use archive::{Location, Time};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, READING, TEMP_DIR, TIMELINE, given};
 use cmdline::cancellation::Cancellation;
 use cmdline::dispatch::block_on;
 use cmdline::fail::{Exit, Failure, Result};
@@ -74,21 +75,29 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
     }
     let open = async |progress: &Progress| {
         let options = archive_flags::options(matches, progress)?;
-        let location = Location::open(&location, archive_flags::credentials(matches))?;
+        let location = Location::open(&location, archive_flags::credentials(matches)).map_err(failure::of_archive)?;
         Ok::<_, Failure>(if command == "verify" {
-            Archive::open_thoroughly(location, options).await?
+            Archive::open_thoroughly(location, options).await.map_err(failure::of_archive)?
         } else {
-            Archive::open(location, options).await?
+            Archive::open(location, options).await.map_err(failure::of_archive)?
         })
     };
     let work = async {
         let progress = Progress::new("listing the archive");
         match command {
             "list" => list(&open(&progress).await?.list(), format),
-            "verify" => verified(&open(&progress).await?.verify().await?, format),
+            "verify" => verified(&open(&progress).await?.verify().await.map_err(failure::of_archive)?, format),
             _ => {
                 let (output, (target, fallback_ttl)) = (output(matches)?, restore_flags(matches)?);
-                restored(&open(&progress).await?.restore(target, &output, fallback_ttl).await?, &output, format)
+                restored(
+                    &open(&progress)
+                        .await?
+                        .restore(target, &output, fallback_ttl)
+                        .await
+                        .map_err(failure::of_archive)?,
+                    &output,
+                    format,
+                )
             }
         }
     };
@@ -104,7 +113,7 @@ fn output(matches: &ArgMatches) -> Result<PathBuf> {
 pub fn restore_flags(matches: &ArgMatches) -> Result<(Target, std::time::Duration)> {
     let target = match (given(&TIME, matches), REV.is_given(matches).then(|| REV.number(matches))) {
         (Some(_), Some(_)) => return Err(Failure::arguments("give either --rev or --time")),
-        (Some(time), None) => Target::Time(Time::parse(&time)?),
+        (Some(time), None) => Target::Time(Time::parse(&time).map_err(failure::of_archive)?),
         (None, Some(..1)) => return Err(Failure::arguments("--rev must be 1 or more; omit it for the newest state")),
         (None, Some(revision)) => Target::Revision(revision),
         (None, None) => Target::Newest,

@@ -14,8 +14,8 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use crate::archive_flags::{self, RECIPIENT, RETAIN};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, RECIPIENT, RETAIN};
 use cmdline::dispatch::block_on;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;

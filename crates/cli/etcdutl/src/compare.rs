@@ -12,6 +12,7 @@ use offline::Survivor;
 use serde_json::json;
 
 use crate::args::{WRITE_OUT, lock_timeout, paths, usage_error};
+use crate::failure;
 use crate::salvage::warn_of_defects;
 use crate::show::{format, table};
 
@@ -33,7 +34,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         return Err(usage_error(program, path, "requires at least 1 arg(s), only received 0"));
     }
     let format = if WRITE_OUT.is_given(matches) { format(matches)? } else { Format::Table };
-    let found = offline::freshest(&dirs, lock_timeout(matches))?;
+    let found = offline::freshest(&dirs, lock_timeout(matches)).map_err(failure::of_offline)?;
     found.iter().for_each(|one| warn_of_defects(&one.dir, &one.defects));
     let position = |one: &Survivor| (one.last_term, one.last_index);
     let histories = found.last().map_or(1, |last| last.history);

@@ -8,6 +8,7 @@ use cmdline::spec::{CommandSpec, arguments};
 use cmdline::usage::{self, DEPTH, LIMIT, LONG, request};
 
 use crate::args::{lock_timeout, paths, usage_error};
+use crate::failure;
 use crate::show::format;
 
 /// The command.
@@ -25,6 +26,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     };
     let format = format(matches)?;
     format.require_text_or_json()?;
-    let [current, history] = offline::usage(file, request(matches, arguments(matches).get(1))?, lock_timeout(matches))?;
+    let [current, history] = offline::usage(file, request(matches, arguments(matches).get(1))?, lock_timeout(matches))
+        .map_err(failure::of_offline)?;
     out::write(usage::text(&current, Some(&history), format).as_bytes())
 }

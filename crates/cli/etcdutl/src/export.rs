@@ -11,6 +11,7 @@ use cmdline::spec::CommandSpec;
 use offline::{Exported, Summary};
 
 use crate::args::{lock_timeout, optional_path, require};
+use crate::failure;
 use crate::progress::reporter;
 use crate::salvage::warn_of_defects;
 
@@ -43,7 +44,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
             ));
         }
         summary = Some(verified.clone());
-    })?;
+    })
+    .map_err(failure::of_offline)?;
     let Exported::Now(archives) = exported else {
         return out::line(&format!("{} is already a data directory of etcd. Nothing was changed.", dir.display()));
     };

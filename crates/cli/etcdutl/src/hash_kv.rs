@@ -7,6 +7,7 @@ use cmdline::flag::Flag;
 use cmdline::spec::CommandSpec;
 
 use crate::args::{lock_timeout, paths, usage_error};
+use crate::failure;
 use crate::show::{Report, format, show};
 
 const REV: Flag = Flag::int("rev", "maximum revision to hash (default: latest revision)");
@@ -22,6 +23,6 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         return Err(usage_error(program, path, &format!("accepts 1 arg(s), received {}", files.len())));
     };
     let format = format(matches)?;
-    let hash = offline::hash_kv(file, REV.number(matches), lock_timeout(matches))?;
+    let hash = offline::hash_kv(file, REV.number(matches), lock_timeout(matches)).map_err(failure::of_offline)?;
     show(format, &Report::HashKv(hash))
 }

@@ -12,6 +12,7 @@ use offline::{DryRun, Rules, Space};
 use syntax::go::size::si;
 
 use crate::args::{optional_path, require};
+use crate::failure;
 use crate::progress::reporter;
 
 const DATA_DIR: Flag =
@@ -41,7 +42,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     let (dir, wal_dir) = (PathBuf::from(DATA_DIR.value(matches)), optional_path(&WAL_DIR, matches));
     let in_environment = std::env::var("ETCD_DISCARD_V2_KEYS").is_ok_and(|value| value == "true");
     let rules = Rules { discards_v2_keys: DISCARD_V2_KEYS.is_on(matches) || in_environment, ..Rules::default() };
-    let found = offline::dry_run(&dir, wal_dir.as_deref(), rules, &reporter())?;
+    let found = offline::dry_run(&dir, wal_dir.as_deref(), rules, &reporter()).map_err(failure::of_offline)?;
     out::line(&describe(&found).join("\n"))?;
     match found.problems.is_empty() {
         true => out::line("The directory can be imported. Nothing was changed."),

@@ -3,13 +3,14 @@
 //! Each command module checks its arguments in the same order as etcd's etcdutl, calls a library (`offline`, `archive`,
 //! `provision` or `rollout`), and prints the result. No code exits the process; [`main`] returns the exit code.
 //!
-//! Besides the program, only one default and the commands that etcdctl had until 3.5 are public. This crate must never
+//! Besides the program, it offers what etcdctl shares with it, such as the flags of an archive. This crate must never
 //! depend on etcdctl.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod accept_loss;
 mod archive;
+pub mod archive_flags;
 mod args;
 mod cluster;
 mod compare;
@@ -18,6 +19,7 @@ mod defrag;
 mod dropped;
 mod du;
 mod export;
+pub mod failure;
 mod hash_kv;
 mod import;
 mod migrate;

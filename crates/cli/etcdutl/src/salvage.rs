@@ -13,6 +13,7 @@ use offline::Salvaged;
 use serde_json::json;
 
 use crate::args::{lock_timeout, paths, require, usage_error};
+use crate::failure;
 use crate::show::format;
 
 const OUTPUT: Flag = Flag::text("output", "", "Required. The snapshot file to write. It must not exist.");
@@ -60,7 +61,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         _ => return Err(Failure::new(Exit::BadFeature, "salvage supports only the output formats simple and json")),
     };
     let output = PathBuf::from(OUTPUT.value(matches));
-    let salvaged = offline::salvage(&dirs, &output, ALLOW_LOSS.is_on(matches), lock_timeout(matches))?;
+    let salvaged = offline::salvage(&dirs, &output, ALLOW_LOSS.is_on(matches), lock_timeout(matches))
+        .map_err(failure::of_offline)?;
     out::line(&describe(&salvaged, &output))?;
     for dir in &salvaged.with_dropped {
         out::warning(&format!(

@@ -11,6 +11,7 @@ use offline::{LockTimeout, Restore, Restored, Status};
 use serde_json::Value;
 
 use crate::args::{lock_timeout, paths};
+use crate::failure;
 use crate::salvage::warn_of_defects;
 use crate::show::{Report, format, show};
 
@@ -108,7 +109,7 @@ fn status_as(matches: &ArgMatches, lock_timeout: LockTimeout, found: fn(Status) 
         return Err(Failure::arguments("snapshot status requires exactly one argument"));
     };
     let format = format(matches)?;
-    show(format, &found(offline::status(file, lock_timeout)?))
+    show(format, &found(offline::status(file, lock_timeout).map_err(failure::of_offline)?))
 }
 
 /// Restores a file. `bump_revision` reads the flags that only `etcdutl` has.
@@ -150,7 +151,8 @@ fn restore_with(
         skip_hash_check: SKIP_HASH_CHECK.is_on(matches),
         bump_revision,
         lock_timeout,
-    })?;
+    })
+    .map_err(failure::of_offline)?;
     warn_of_defects(snapshot, &restored.defects);
     if restored.uses_certificates {
         cmdline::out::warning(

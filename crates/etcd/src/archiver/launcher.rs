@@ -4,8 +4,8 @@
 //! namespace, which has no path and vanishes with the member. Anyone can connect there, so both ends check the other's pid.
 
 use super::arguments::{self, is_given};
-use cmdline::archive_flags::{AMBIGUITY_VARIABLE, PARENT_ENDPOINT_VARIABLE, PARENT_PID_VARIABLE};
 use config::Config;
+use etcdutl::archive_flags::{AMBIGUITY_VARIABLE, PARENT_ENDPOINT_VARIABLE, PARENT_PID_VARIABLE};
 use net::Edge;
 use node::Handle;
 use socket::{Listener, Socket};

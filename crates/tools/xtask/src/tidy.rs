@@ -47,8 +47,8 @@ const ALLOWED: &[(&str, &str)] = &[
     ("namespace", "past changes archive quorate-client proto"),
     ("provision", "archive inspect offline quorate-client proto"),
     ("rollout", "provision archive config peer net telemetry inspect offline member proto"),
-    ("cmdline", "past changes archive inspect quorate-client offline proto"),
-    ("etcdutl", "cmdline rollout provision past archive inspect quorate-client offline"),
+    ("cmdline", "inspect quorate-client proto"),
+    ("etcdutl", "cmdline rollout provision past changes archive inspect quorate-client offline"),
     ("etcdctl", "etcdutl cmdline config namespace past changes archive inspect offline quorate-client proto"),
     (
         "etcd",

@@ -13,6 +13,7 @@ use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
+use etcdutl::failure;
 use quorate_client::Client;
 use syntax::{shell_bytes, shell_operand};
 
@@ -89,7 +90,8 @@ impl Run {
         changes: impl Iterator<Item = Change> + Clone,
     ) -> Result<std::result::Result<(), WriteError>> {
         let Run { client, writer, journal, .. } = self;
-        let reach = Reach::of(client, changes.clone().map(|change| change.key().clone())).await?;
+        let reach =
+            Reach::of(client, changes.clone().map(|change| change.key().clone())).await.map_err(failure::of_changes)?;
         reach.lines().try_for_each(|line| journal.add(line)).map_err(unrecorded)?;
         if !writer.is_atomic(changes.clone()) {
             // The process may be killed before it can report anything.

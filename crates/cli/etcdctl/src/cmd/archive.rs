@@ -7,9 +7,6 @@ use std::time::Duration;
 use archive::write::{Event, Health, Settings};
 use archive::{Location, Recipients, Retain};
 use clap::ArgMatches;
-use cmdline::archive_flags::{
-    self, AMBIGUITY_VARIABLE, CLOUD_CREDENTIALS, PARENT_PID_VARIABLE, RECIPIENT, RETAIN, TEMP_DIR, given, period,
-};
 use cmdline::cancellation::Cancellation;
 use cmdline::cli::{self, Parsed, Program};
 use cmdline::fail::{Exit, Failure, Result};
@@ -17,6 +14,10 @@ use cmdline::flag::Flag;
 use cmdline::log;
 use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
+use etcdutl::archive_flags::{
+    self, AMBIGUITY_VARIABLE, CLOUD_CREDENTIALS, PARENT_PID_VARIABLE, RECIPIENT, RETAIN, TEMP_DIR, given, period,
+};
+use etcdutl::failure;
 use inspect::words::duration;
 use locks::Mutex;
 use serde_json::Value;
@@ -97,11 +98,11 @@ fn recipients(matches: &ArgMatches) -> Result<Recipients> {
     let files = RECIPIENTS_FILE.values(matches);
     match Recipients::new(keys.clone(), &files) {
         Err(error) if files.len() > 1 => {
-            let recipients = Recipients::new(keys, &files[files.len() - 1..])?;
+            let recipients = Recipients::new(keys, &files[files.len() - 1..]).map_err(failure::of_archive)?;
             log::line("warn", &format!("only the last --recipients-file is used: {error}"), &[]);
             Ok(recipients)
         }
-        result => Ok(result?),
+        result => Ok(result.map_err(failure::of_archive)?),
     }
 }
 
@@ -145,12 +146,14 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
         Some(address) => Some(listen(&address).await?),
         None => None,
     };
-    let location = Location::create(&location, archive_flags::credentials(matches))?;
+    let location = Location::create(&location, archive_flags::credentials(matches)).map_err(failure::of_archive)?;
     let mut cancellation = Cancellation::new(None)?;
     let stop = futures_util::FutureExt::map(cancellation.or(std::future::pending::<()>()), |_signal| ());
     let progress = Mutex::new(None);
     let report = move |event| report(event, &started, &mut progress.lock());
-    Ok(archive::write::run(&session.client, location, settings, listener, report, stop).await?)
+    Ok(archive::write::run(&session.client, location, settings, listener, report, stop)
+        .await
+        .map_err(failure::of_archive)?)
 }
 
 /// The retention, and why it is in doubt. A refusal would leave a member without a backup.

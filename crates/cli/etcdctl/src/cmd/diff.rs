@@ -3,13 +3,14 @@
 use archive::read::Target;
 use bytes::Bytes;
 use clap::ArgMatches;
-use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::format::{Format, unsupported};
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
+use etcdutl::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use etcdutl::failure;
 use inspect::words::count;
 use past::{Changes, Keys, Scope, describe};
 use serde_json::json;
@@ -61,7 +62,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let to = to.filter(|to| *to != Target::Revision(0));
     if matches!(from, Some(Target::Revision(..1))) || (from.is_none() && !past_flags::is_file(matches)) {
         record_connection(matches);
-        cmdline::archive_flags::record(matches);
+        etcdutl::archive_flags::record(matches);
         let history = history_command(&prefix, Scope::Prefix);
         let or_time = if ARCHIVE.is_given(matches) { ", or a time" } else { "" };
         return Err(Failure::arguments(format!("give --from a revision, 1 or more{or_time}; {history} lists them")));
@@ -82,12 +83,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             }
             _ => Keys::list(&client, &range, 0).await,
         };
-        keys.map_err(Failure::from)
+        keys.map_err(failure::of_past)
     };
     let mut changes =
         Changes { before: open(&FROM, from.or(Some(Target::Newest))).await?, after: open(&TO, to).await? };
     let (mut found, mut listed) = (0, Vec::new());
-    while let Some(mut change) = changes.next().await? {
+    while let Some(mut change) = changes.next().await.map_err(failure::of_past)? {
         found += 1;
         if !is_json {
             out::write(change_text(&change, (!KEYS_ONLY.is_on(matches)).then(|| decoding::view(matches))).as_bytes())?;

@@ -7,6 +7,7 @@ use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
 use cmdline::usage::{self, DEPTH, LIMIT, LONG, request};
+use etcdutl::failure;
 use inspect::Usage;
 use inspect::words::grouped;
 use prost::Message;
@@ -67,7 +68,9 @@ async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress)
     let range = RangeRequest { key, range_end, serializable: request.serializable, ..RangeRequest::default() };
     let mut listing = client.list(range).await?;
     let (mut usage, mut done) = (Usage::new(request), 0);
-    while let Some(kv) = listing.recv().await.map_err(past::Error::while_listing(listing.revision()))? {
+    while let Some(kv) =
+        listing.recv().await.map_err(past::Error::while_listing(listing.revision())).map_err(failure::of_past)?
+    {
         usage.add(&kv.key, kv.encoded_len() as u64, kv.version);
         done += 1;
         if done % PROGRESS_KEYS == 1 {

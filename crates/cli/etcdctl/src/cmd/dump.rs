@@ -5,13 +5,14 @@ mod output;
 use std::path::PathBuf;
 
 use clap::ArgMatches;
-use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, given};
 use cmdline::cancellation::Cancellation;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
+use etcdutl::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, given};
+use etcdutl::failure;
 use inspect::words::count;
 use keyfile::{Format, Writer};
 use past::{Keys, describe};
@@ -108,7 +109,7 @@ async fn write(
     progress: &Progress,
 ) -> Result<Counts> {
     let mut counts = Counts::default();
-    while let Some(kv) = keys.next().await? {
+    while let Some(kv) = keys.next().await.map_err(failure::of_past)? {
         if kv.lease != 0 && !with_leased {
             counts.left_out += 1;
             continue;

@@ -3,12 +3,13 @@
 use std::borrow::Cow;
 
 use clap::ArgMatches;
-use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
+use etcdutl::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use etcdutl::failure;
 use inspect::words::count;
 use proto::mvccpb::KeyValue;
 use regex::bytes::{Regex, RegexBuilder};
@@ -92,7 +93,7 @@ async fn search(matches: &ArgMatches) -> Result<bool> {
     let mut keys = read_prefix(&session, matches, &prefix, &progress).await?;
     let mut searched = 0;
     let mut has_match = false;
-    while let Some(kv) = keys.next().await? {
+    while let Some(kv) = keys.next().await.map_err(failure::of_past)? {
         if let Some(found) = find(&pattern, &kv, view) {
             let found = if is_keys_only { Found { in_key: found.in_key, ..Found::default() } } else { found };
             out::write(if is_json { found.json(&kv.key) } else { found.text(&kv.key) }.as_bytes())?;

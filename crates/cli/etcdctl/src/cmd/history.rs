@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use archive::Time;
 use archive::read::Target;
 use clap::ArgMatches;
-use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::format::Format;
@@ -13,6 +12,8 @@ use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
 use cmdline::table::{Names, Table, cut, listing};
+use etcdutl::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use etcdutl::failure;
 use inspect::words::count;
 use k8s::{Decoded, View};
 use past::{Change, History, describe};
@@ -74,10 +75,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     format.require_text_or_json()?;
     let progress = Progress::new("reading the history");
     let history = match past_flags::source(matches, &progress).await? {
-        Some(mut source) => {
-            History::read_archive(&mut source, &range, to.unwrap_or(Target::Newest), limit, &warn).await?
+        Some(mut source) => History::read_archive(&mut source, &range, to.unwrap_or(Target::Newest), limit, &warn)
+            .await
+            .map_err(failure::of_past)?,
+        None => {
+            History::read(&session.client, session.command_timeout, range, limit).await.map_err(failure::of_past)?
         }
-        None => History::read(&session.client, session.command_timeout, range, limit).await?,
     };
     drop(progress);
     if format == Format::Json {

@@ -6,13 +6,13 @@ mod report;
 use changes::Writer;
 use changes::load::{Leases, Plan, Prefixes};
 use clap::ArgMatches;
-use cmdline::archive_flags::given;
 use cmdline::confirm::{DRY_RUN, YES, ask, ask_after_input};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
+use etcdutl::archive_flags::given;
 use inspect::words::count;
 use proto::etcdserverpb::LeaseTimeToLiveRequest;
 use quorate_client::Client;
@@ -96,7 +96,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         Plan::make(&client, &input, leases, 0, &mut |change| preview.show(change), &|text| progress.set(text)).await;
     let plan = plan.map_err(|error| match error {
         changes::Error::Refused(refusal) => refused(refusal),
-        other => other.into(),
+        other => etcdutl::failure::of_changes(other),
     })?;
     let warnings = v2_nodes::warnings(&client, &plan.nodes).await?;
     let mut writer = Writer::new(client.clone(), plan.len(), "loaded");

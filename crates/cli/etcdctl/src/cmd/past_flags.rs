@@ -3,11 +3,12 @@
 use archive::Time;
 use archive::read::{Source, Target};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, ARCHIVE, READING};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
+use etcdutl::archive_flags::{self, ARCHIVE, READING};
+use etcdutl::failure;
 use past::{Keys, Scope, Warning};
 use syntax::go;
 use syntax::shell_operand;
@@ -24,7 +25,7 @@ pub fn target(flag: &Flag, matches: &ArgMatches) -> Result<Option<Target>> {
     match go::number::parse_int(text.as_bytes(), 0) {
         _ if !flag.is_given(matches) => Ok(None),
         Ok(revision) => Ok(Some(Target::Revision(revision))),
-        Err(_) if ARCHIVE.is_given(matches) => Ok(Some(Target::Time(Time::parse(&text)?))),
+        Err(_) if ARCHIVE.is_given(matches) => Ok(Some(Target::Time(Time::parse(&text).map_err(failure::of_archive)?))),
         Err(_) if Time::parse(&text).is_ok() => {
             Err(Failure::arguments(format!("a time in --{} needs --archive: a cluster records no times", flag.name)))
         }
@@ -42,7 +43,7 @@ pub fn revision_or_time(revision: &Flag, matches: &ArgMatches) -> Result<Option<
         (_, true) if !ARCHIVE.is_given(matches) => {
             Err(Failure::arguments("--time needs --archive: a cluster records no times"))
         }
-        (_, true) => Ok(Some(Target::Time(Time::parse(&TIME.value(matches))?))),
+        (_, true) => Ok(Some(Target::Time(Time::parse(&TIME.value(matches)).map_err(failure::of_archive)?))),
         (is_given, _) => Ok(is_given.then(|| Target::Revision(revision.number(matches)))),
     }
 }
@@ -62,7 +63,7 @@ pub async fn source(matches: &ArgMatches, progress: &Progress) -> Result<Option<
     }
     let (location, options) = (ARCHIVE.value(matches), archive_flags::options(matches, progress)?);
     archive_flags::record(matches);
-    Ok(Some(Source::open(&location, archive_flags::credentials(matches), options).await?))
+    Ok(Some(Source::open(&location, archive_flags::credentials(matches), options).await.map_err(failure::of_archive)?))
 }
 
 /// A session that logs in unless all is read from `--archive`.
@@ -88,7 +89,7 @@ pub async fn read_prefix(session: &Session, matches: &ArgMatches, prefix: &[u8],
         }
         (None, _) => Keys::list(&client, &range, 0).await,
     };
-    Ok(keys?)
+    Ok(keys.map_err(failure::of_past)?)
 }
 
 /// [`Scope::Prefix`] if the switch is on.
@@ -108,7 +109,7 @@ pub fn unreadable(error: past::Error, key: &[u8], scope: Scope, flag: &Flag) -> 
         past::Error::Compacted { oldest, .. } => {
             format!(". The oldest usable one is --{} {oldest}; --archive reads older ones from a backup", flag.name)
         }
-        _ => return error.into(),
+        _ => return failure::of_past(error),
     };
     Failure::new(Exit::Error, format!("{error}{instead}. {} lists the revisions", history_command(key, scope)))
 }

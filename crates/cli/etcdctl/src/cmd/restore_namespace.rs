@@ -4,13 +4,13 @@ mod preview;
 
 use archive::read::Target;
 use clap::ArgMatches;
-use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
+use etcdutl::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use inspect::words::count;
 use namespace::{Advice, Error, Layout, Options, Restore};
 use past::Scope;

@@ -6,12 +6,12 @@ mod plan;
 use archive::read::Target;
 use changes::{ObjectCheck, Writer};
 use clap::ArgMatches;
-use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES};
 use cmdline::fail::{Failure, Result};
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
+use etcdutl::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use inspect::words::count;
 use past::describe;
 use serde_json::{Value, json};
@@ -130,7 +130,7 @@ fn subject(matches: &ArgMatches) -> Result<Subject> {
         past_flags::revision_or_time(&REV, matches)?.or(past_flags::is_file(matches).then_some(Target::Newest));
     if matches!(target, Some(Target::Revision(..1))) || (PREFIX.is_on(matches) && target.is_none()) {
         record_connection(matches);
-        cmdline::archive_flags::record(matches);
+        etcdutl::archive_flags::record(matches);
         let history = history_command(&key, scope(&PREFIX, matches));
         let or_time = if ARCHIVE.is_given(matches) { ", or give --time" } else { "" };
         return Err(Failure::arguments(format!(

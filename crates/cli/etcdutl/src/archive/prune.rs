@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use crate::archive_flags::{self, CLOUD_CREDENTIALS, RETAIN, TIMELINE, given};
+use crate::failure;
 use archive::Location;
 use archive::prune::{History, Plan};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, RETAIN, TIMELINE, given};
 use cmdline::confirm::{DRY_RUN, YES, ask};
 use cmdline::fail::Result;
 use cmdline::flag::Flag;
@@ -41,9 +42,9 @@ Examples:
 
 pub async fn run(location: &str, matches: &ArgMatches, format: Format) -> Result<()> {
     let (retain, progress) = (archive_flags::retain(matches)?, Progress::new("listing the archive"));
-    let location = Location::open(location, archive_flags::credentials(matches))?;
+    let location = Location::open(location, archive_flags::credentials(matches)).map_err(failure::of_archive)?;
     location.wait_out_failures(Arc::new(|text| out::warning(&text)));
-    let plan = Plan::new(&location, given(&TIMELINE, matches).as_deref(), retain).await?;
+    let plan = Plan::new(&location, given(&TIMELINE, matches).as_deref(), retain).await.map_err(failure::of_archive)?;
     drop(progress);
     let (objects, is_text) = (plan.objects(), format != Format::Json);
     let shortens = plan.histories.iter().any(|history| history.is_shortened);
@@ -68,7 +69,7 @@ pub async fn run(location: &str, matches: &ArgMatches, format: Format) -> Result
     ask(matches, is_text.then_some(&format!("{question} This cannot be undone.")))?;
 
     let _progress = Progress::new("removing objects");
-    let removed = plan.apply(&location).await?;
+    let removed = plan.apply(&location).await.map_err(failure::of_archive)?;
     let shortened = if shortens { ", and shortened the retention" } else { "" };
     if is_text { out::line(&format!("Removed {}{shortened}.", count(removed, "object"))) } else { Ok(()) }
 }

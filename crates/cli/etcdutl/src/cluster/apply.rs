@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::archive_flags;
 use clap::ArgMatches;
-use cmdline::archive_flags;
 use cmdline::confirm::{DRY_RUN, YES, ask};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::archive_flags::refuse_ambiguity;
 use clap::ArgMatches;
-use cmdline::archive_flags::refuse_ambiguity;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::spec::arguments;

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
+use crate::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use archive::Location;
 use archive::read::Target;
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES};
 use cmdline::dispatch::block_on;
 use cmdline::fail::{Exit, Failure, Result};

@@ -5,10 +5,11 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, RECIPIENT, TEMP_DIR, TIMELINE};
+use crate::failure;
 use archive::read::{Archive, Options, Point, Restored, Target};
 use archive::{Location, Parent, Time};
 use clap::ArgMatches;
-use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, RECIPIENT, TEMP_DIR, TIMELINE};
 use cmdline::confirm::{DRY_RUN, YES, ask};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
@@ -161,9 +162,11 @@ impl Restore<'_> {
 /// The snapshot from an archive is not encrypted. Without a name, it ends with this process, also at a signal.
 async fn read(source: &Source, mut options: Options, matches: &ArgMatches) -> Result<(Restored, Option<Arc<File>>)> {
     options.timeline = options.timeline.or(source.cluster_id.map(syntax::hex));
-    let mut opened =
-        archive::read::Source::open(&source.location, archive_flags::credentials(matches), options).await?;
-    let (mut state, file) = Box::pin(opened.restore(source.target, fallback_ttl(matches)?)).await?;
+    let mut opened = archive::read::Source::open(&source.location, archive_flags::credentials(matches), options)
+        .await
+        .map_err(failure::of_archive)?;
+    let (mut state, file) =
+        Box::pin(opened.restore(source.target, fallback_ttl(matches)?)).await.map_err(failure::of_archive)?;
 
     // A snapshot only lets the id be guessed.
     if let Some(cluster) = source.cluster_id.filter(|_| file.is_none()) {
@@ -180,7 +183,12 @@ async fn later_roles(
     matches: &ArgMatches,
 ) -> Result<(Vec<Vec<u8>>, Option<archive::Error>)> {
     let options = Options { timeline: None, ..options };
-    let archive = Archive::open(Location::open(source, archive_flags::credentials(matches))?, options).await?;
+    let archive = Archive::open(
+        Location::open(source, archive_flags::credentials(matches)).map_err(failure::of_archive)?,
+        options,
+    )
+    .await
+    .map_err(failure::of_archive)?;
 
     let (mut all, mut unread) = (Vec::new(), None);
     for roles in archive.later_roles(state).await {

@@ -10,6 +10,7 @@ use changes::{Change, Record, Replay, Scope, Undo, drop_ended_leases, drop_ended
 use clap::ArgMatches;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
+use etcdutl::failure;
 use past::{Changes, History, Keys, describe};
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::Event;
@@ -51,7 +52,8 @@ impl Plan {
         })?;
 
         let client = session.timed();
-        let Undo { changes, changed_since } = Undo::plan(&client, session.command_timeout, &record, usize::MAX).await?;
+        let Undo { changes, changed_since } =
+            Undo::plan(&client, session.command_timeout, &record, usize::MAX).await.map_err(failure::of_changes)?;
         let point = Point { revision: record.before().unwrap_or_default(), ..Point::default() };
         let plan = Plan { point, changes, changed_since, is_prefix: true, identity: hash(text), ..Plan::default() };
         plan.without_expired(&client).await
@@ -75,20 +77,20 @@ impl Plan {
             check_history(&client, key, scope, REV.number(matches)).await?;
         }
         let (mut old, point) = old_keys(&client, source, key, scope, target).await?;
-        let had_keys = old.peek().await?.is_some();
+        let had_keys = old.peek().await.map_err(failure::of_past)?.is_some();
 
         let (before, rewritten) = if UNTIL_REV.is_given(matches) {
             let keys = keys_at(&client, key, scope, UNTIL_REV.number(matches), &UNTIL_REV).await?;
             let rewritten = written_after(session, scope.range(key), keys.point().revision).await?;
             (keys, rewritten)
         } else {
-            (Keys::list(&client, &scope.range(key), 0).await?, BTreeSet::new())
+            (Keys::list(&client, &scope.range(key), 0).await.map_err(failure::of_past)?, BTreeSet::new())
         };
 
         let identity = hash((key, scope == Scope::Prefix, point.revision));
         let mut plan = Plan { point, is_prefix: scope == Scope::Prefix, identity, ..Plan::default() };
         let mut changes = Changes { before, after: old };
-        while let Some(change) = changes.next().await? {
+        while let Some(change) = changes.next().await.map_err(failure::of_past)? {
             if rewritten.contains(change.key()) {
                 plan.changed_since += 1;
             } else if change.after.is_none() && !DELETE_NEW.is_on(matches) {
@@ -108,7 +110,8 @@ impl Plan {
     }
 
     async fn without_expired(mut self, client: &Client) -> Result<Plan> {
-        self.expired = drop_ended_leases(client, &mut self.changes, self.is_prefix).await?;
+        self.expired =
+            drop_ended_leases(client, &mut self.changes, self.is_prefix).await.map_err(failure::of_changes)?;
         self.expired_nodes = drop_ended_ttls(&mut self.changes, self.is_prefix);
         Ok(self)
     }
@@ -154,9 +157,9 @@ async fn written_after(session: &Session, (key, range_end): (Bytes, Bytes), revi
     let watch = WatchCreateRequest { key, range_end, start_revision: revision + 1, ..Default::default() };
     let replay = Replay { watch, last, ends_with_event: false, request_timeout: session.command_timeout };
     let mut add = |event: Event| keys.extend(event.kv.map(|kv| Bytes::copy_from_slice(&kv.key)));
-    match replay.run(&client, &mut add).await? {
+    match replay.run(&client, &mut add).await.map_err(failure::of_changes)? {
         None => Ok(keys),
-        Some(_) => Err(changes::Error::CompactedMeanwhile { revision }.into()),
+        Some(_) => Err(failure::of_changes(changes::Error::CompactedMeanwhile { revision })),
     }
 }
 
@@ -165,9 +168,17 @@ async fn previous_revision(session: &Session, source: Option<&mut Source>, key: 
     let range = Scope::Key.range(key);
     let last = match (session.timed().kv().get(key).await?, source) {
         (Some(current), _) => Some(current),
-        (None, None) => History::read(&session.client, session.command_timeout, range, 1).await?.versions.pop_front(),
+        (None, None) => History::read(&session.client, session.command_timeout, range, 1)
+            .await
+            .map_err(failure::of_past)?
+            .versions
+            .pop_front(),
         (None, Some(source)) => {
-            let last = History::read_archive(source, &range, Target::Newest, 1, &warn).await?.versions.pop_front();
+            let last = History::read_archive(source, &range, Target::Newest, 1, &warn)
+                .await
+                .map_err(failure::of_past)?
+                .versions
+                .pop_front();
             // The archive may not have the deletion yet.
             if let Some(put) = last.as_ref().filter(|last| last.version > 0) {
                 return Ok(put.mod_revision);
@@ -189,7 +200,9 @@ async fn old_keys(
     target: Target,
 ) -> Result<(Keys, Point)> {
     let keys = match (source, target) {
-        (Some(mut source), _) => Keys::archived(&mut source, &scope.range(key), target, &warn).await?,
+        (Some(mut source), _) => {
+            Keys::archived(&mut source, &scope.range(key), target, &warn).await.map_err(failure::of_past)?
+        }
         (None, Target::Revision(revision)) => {
             let keys = keys_at(client, key, scope, revision, &REV).await?;
             return Ok((keys, Point { revision, ..Point::default() }));
@@ -197,7 +210,7 @@ async fn old_keys(
         (None, _) => unreachable!("only an archive has other targets"),
     };
     let point = keys.point();
-    past::warn_of_other_cluster(client, &point, &warn).await?;
+    past::warn_of_other_cluster(client, &point, &warn).await.map_err(failure::of_past)?;
     Ok((keys, point))
 }
 
@@ -205,5 +218,5 @@ async fn old_keys(
 async fn keys_at(client: &Client, key: &[u8], scope: Scope, revision: i64, flag: &Flag) -> Result<Keys> {
     let readable = past::readable(client, key, scope, revision).await;
     let readable = readable.map_err(|error| unreadable(error, key, scope, flag))?;
-    Ok(Keys::list(client, &scope.range(key), readable).await?)
+    Ok(Keys::list(client, &scope.range(key), readable).await.map_err(failure::of_past)?)
 }

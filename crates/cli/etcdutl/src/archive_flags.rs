@@ -4,15 +4,16 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::failure;
 use archive::read::Options;
 use archive::{Credentials, Identities, Retain};
 use clap::ArgMatches;
 use syntax::shell_word;
 
-use crate::fail::{Failure, Result};
-use crate::flag::{Flag, Kind};
-use crate::progress::Progress;
-use crate::spec::arguments;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::progress::Progress;
+use cmdline::spec::arguments;
 
 /// The archive or snapshot file to read in place of the cluster.
 pub const ARCHIVE: Flag =
@@ -123,11 +124,11 @@ pub fn temp_dir(matches: &ArgMatches) -> PathBuf {
 pub fn options(matches: &ArgMatches, progress: &Progress) -> Result<Options> {
     let add = |all: Identities, file: &String| Identities::read(file.as_ref()).map(|keys| all.and(keys));
     Ok(Options {
-        identities: IDENTITY.list(matches).iter().try_fold(Identities::default(), add)?,
+        identities: IDENTITY.list(matches).iter().try_fold(Identities::default(), add).map_err(failure::of_archive)?,
         timeline: given(&TIMELINE, matches),
         temp_dir: temp_dir(matches),
         progress: progress.setter(),
-        warn: Arc::new(|text| crate::out::warning(&text)),
+        warn: Arc::new(|text| cmdline::out::warning(&text)),
     })
 }
 
