@@ -151,9 +151,7 @@ async fn archive(matches: &ArgMatches) -> Result<()> {
     let stop = futures_util::FutureExt::map(cancellation.or(std::future::pending::<()>()), |_signal| ());
     let progress = Mutex::new(None);
     let report = move |event| report(event, &started, &mut progress.lock());
-    Ok(archive::write::run(&session.client, location, settings, listener, report, stop)
-        .await
-        .map_err(failure::of_archive)?)
+    archive::write::run(&session.client, location, settings, listener, report, stop).await.map_err(failure::of_archive)
 }
 
 /// The retention, and why it is in doubt. A refusal would leave a member without a backup.

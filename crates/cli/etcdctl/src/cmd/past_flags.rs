@@ -89,7 +89,7 @@ pub async fn read_prefix(session: &Session, matches: &ArgMatches, prefix: &[u8],
         }
         (None, _) => Keys::list(&client, &range, 0).await,
     };
-    Ok(keys.map_err(failure::of_past)?)
+    keys.map_err(failure::of_past)
 }
 
 /// [`Scope::Prefix`] if the switch is on.

@@ -218,5 +218,5 @@ async fn old_keys(
 async fn keys_at(client: &Client, key: &[u8], scope: Scope, revision: i64, flag: &Flag) -> Result<Keys> {
     let readable = past::readable(client, key, scope, revision).await;
     let readable = readable.map_err(|error| unreadable(error, key, scope, flag))?;
-    Ok(Keys::list(client, &scope.range(key), readable).await.map_err(failure::of_past)?)
+    Keys::list(client, &scope.range(key), readable).await.map_err(failure::of_past)
 }
