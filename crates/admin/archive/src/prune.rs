@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::catalog::{Catalog, Timeline};
 use crate::location::{Indexes, Undeleted};
 use crate::name::{BLOCK, Label, Limit, Name, ROOT, TimelineId};
-use crate::retention::{Expired, Expiry, Kinship, retention};
+use crate::retention::{Expired, Expiry, Relation, retention};
 use crate::{Error, Location, Retain, Time};
 
 /// The most objects of one request, as in S3.
@@ -96,7 +96,7 @@ impl Plan {
         };
         let is_abandoned = |head: &Timeline| all.iter().filter(|later| later.has_writes_of(head)).all(|it| is_left(it));
 
-        let mut expiry = Expiry::new(&catalog, None, &age, &|_| Kinship::Linked);
+        let mut expiry = Expiry::new(&catalog, None, &age, &|_| Relation::Linked);
         let mut heads = all.clone();
         let kept: Vec<&Timeline> = heads.iter().copied().filter(|head| !is_abandoned(head)).collect();
         heads.retain(|head| chosen.contains(&head.id));

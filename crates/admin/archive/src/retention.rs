@@ -19,7 +19,7 @@ mod tests;
 use std::time::Duration;
 
 pub use self::expiry::{Expired, Expiry, retention};
-pub use self::rules::{Kinship, Proof};
+pub use self::rules::{Proof, Relation};
 use crate::catalog::{Catalog, Timeline};
 use crate::name::TimelineId;
 use crate::record::{Other, Record};
@@ -60,7 +60,7 @@ impl Observer<'_> {
             return Expiry::default();
         }
         let age = |timeline: &Timeline, time| self.age(record, timeline, time);
-        Expiry::new(catalog, Some(record.retain()), &age, &|timeline| self.kinship(catalog, record, timeline))
+        Expiry::new(catalog, Some(record.retain()), &age, &|timeline| self.relation(catalog, record, timeline))
     }
 
     /// Records the link to a head, and to the timelines before it. A chain has the weaker of its links.
@@ -83,18 +83,18 @@ impl Observer<'_> {
         heads
     }
 
-    fn kinship(&self, catalog: &Catalog, record: &Record, timeline: &Timeline) -> Kinship {
+    fn relation(&self, catalog: &Catalog, record: &Record, timeline: &Timeline) -> Relation {
         let own = &catalog.timelines[self.id];
         let is_restored = own.lineage().is_some_and(|it| it.is_restored()) || !record.restore_token.is_empty();
 
         if own.continues(timeline) {
-            Kinship::Linked
+            Relation::Linked
         } else if !is_restored && own.has_other_origin(catalog.lineage_of(timeline).as_ref()) {
-            Kinship::Twin
+            Relation::Twin
         } else if self.has_ended(record, timeline) {
-            Kinship::Ended
+            Relation::Ended
         } else {
-            Kinship::Growing
+            Relation::Growing
         }
     }
 

@@ -10,7 +10,7 @@ use super::select::{Point, Target, nearest, select};
 use crate::catalog::{Catalog, Span, Timeline};
 use crate::location::Indexes;
 use crate::name::{Label, Name, ROOT, TimelineId};
-use crate::retention::{Expired, Expiry, Kinship};
+use crate::retention::{Expired, Expiry, Relation};
 use crate::{Error, Identities, Location, Report, Time};
 
 /// The most damaged objects that one command works around.
@@ -224,7 +224,7 @@ async fn forget_expired(catalog: &mut Catalog, location: &Location) {
     }
 
     let now = Time::now();
-    let expiry = Expiry::new(catalog, None, &|_, time| now.since(time), &|_| Kinship::Linked);
+    let expiry = Expiry::new(catalog, None, &|_, time| now.since(time), &|_| Relation::Linked);
     for name in remains {
         if expiry.0.get(&name.timeline) == Some(&Expired::All) || location.lacks(&name).await {
             catalog.timelines.remove(&name.timeline);

@@ -1,5 +1,6 @@
 //! Finds the snapshot and the chunks for a revision or a time, and refuses if timelines disagree about it.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::fetch::Fetcher;
@@ -43,6 +44,41 @@ pub async fn select<'a>(
     fetcher: &Fetcher,
     target: Target,
 ) -> Result<Option<(Span<'a>, Point)>, Error> {
+    let mut found = states(catalog, fetcher, target).await?;
+    // Of equal states, the one with the later snapshot has the newer users.
+    found.sort_by_key(|(span, point)| (point.revision, span.snapshot().time));
+    let Some((best, mut point)) = found.pop() else { return Ok(None) };
+
+    let choice = Choice { catalog, fetcher, target, best, revision: point.revision };
+    point.origin = Some((best.timeline.id.cluster, best.timeline.id.name.clone()));
+    point.warnings.extend(choice.warning_of_restore(point.time));
+
+    let mut rivals = Vec::new();
+    let mut superseded = Vec::new();
+    for (span, other) in found {
+        point.warnings.extend(choice.warning_of_rehearsal(span));
+        if !choice.is_consistent_with(span, other.revision).await? {
+            rivals.push(span);
+        } else if catalog.are_apart(span.timeline, best.timeline) {
+            superseded.push(span);
+        }
+    }
+
+    if rivals.is_empty() {
+        rivals.extend(choice.rival_in_a_snapshot().await?);
+    }
+    if !rivals.is_empty() {
+        return Err(several_histories(best, rivals, superseded));
+    }
+
+    if let Target::Revision(revision) = target {
+        assert_eq!(point.revision, revision, "no other revision is restored than the requested one");
+    }
+    Ok(Some((best, point)))
+}
+
+/// The state that a target names in each timeline that has it.
+async fn states<'a>(catalog: &'a Catalog, fetcher: &Fetcher, target: Target) -> Result<Vec<(Span<'a>, Point)>, Error> {
     let mut found = Vec::new();
     for span in candidates(catalog, target) {
         let point = match target {
@@ -52,97 +88,147 @@ pub async fn select<'a>(
         };
         found.push((span, point));
     }
+
     if let Target::Time(time) = target {
         add_idle(catalog, fetcher, time, &mut found).await?;
     }
-    // Of equal states, the one with the later snapshot has the newer users.
-    found.sort_by_key(|(span, point)| (point.revision, span.snapshot().time));
-    let Some((best, point)) = found.pop() else { return Ok(None) };
-    let mut point = Point { origin: Some((best.timeline.id.cluster, best.timeline.id.name.clone())), ..point };
-    let last_seen = best.chunks.last().map(|chunk| chunk.label.arrived).unwrap_or_default().max(best.end());
-    // Members that were forgotten in a restore can go on, and archive too.
-    let (cluster, time) = (best.timeline.id.cluster, point.time.unwrap_or_default());
-    let is_successor = |it: &&Timeline| {
-        it.id.began() < time.floor() && catalog.parent(it.id.cluster).is_some_and(|it| it.cluster == cluster)
-    };
-    if let Some(restored) = catalog.timelines.values().filter(|it| it.record.is_some()).find(is_successor) {
-        point.warnings.push(format!(
-            "by then, another cluster was restored from this one. For its state, add --timeline {:x}",
-            restored.id.cluster
-        ));
-    }
-    let (mut others, mut superseded) = (Vec::new(), Vec::new());
-    for (span, other) in found {
-        let is_consistent = match target {
-            _ if span.timeline.id.cluster != best.timeline.id.cluster => {
-                target == Target::Newest && is_replaced(catalog, span, best.timeline)
+    Ok(found)
+}
+
+/// The state with the highest revision. It is restored only if no other timeline contradicts it.
+struct Choice<'a, 'b> {
+    catalog: &'a Catalog,
+    fetcher: &'b Fetcher,
+    target: Target,
+    best: Span<'a>,
+    revision: i64,
+}
+
+impl<'a> Choice<'a, '_> {
+    /// Whether the choice can stand for another span, in which the target is at `revision`.
+    async fn is_consistent_with(&self, span: Span<'_>, revision: i64) -> Result<bool, Error> {
+        let Choice { catalog, best, .. } = *self;
+        let wants_newest = self.target == Target::Newest;
+        assert!(revision <= self.revision, "the choice has the highest revision");
+
+        if span.timeline.id.cluster != best.timeline.id.cluster {
+            return Ok(wants_newest && is_replaced(catalog, span, best.timeline));
+        }
+        if is_continued(span, best) {
+            return Ok(true);
+        }
+        if catalog.are_apart(span.timeline, best.timeline) {
+            return Ok(wants_newest && precedes(span, best.timeline) && !self.has_other_origin_than(span));
+        }
+
+        if wants_newest {
+            // A cluster that has a lower revision at a later time has gone back.
+            let last_seen = best.chunks.last().map(|chunk| chunk.label.arrived).unwrap_or_default().max(best.end());
+            if span.end().since(last_seen) > CLOCK_SKEW && revision < self.revision {
+                return Ok(false);
             }
-            _ if is_continued(span, best) => true,
-            _ if catalog.are_apart(span.timeline, best.timeline) => {
-                // A restore or a fork can succeed a history. A second bootstrap is another cluster, and so is a second
-                // start with the token of one restore.
-                let has_token = catalog.parent(cluster).is_some();
-                let lineage = catalog.lineage_of(best.timeline).filter(|it| has_token || !it.is_restored());
-                let is_foreign =
-                    lineage.zip(catalog.lineage_of(span.timeline)).is_some_and(|(one, two)| one.has_other_origin(&two));
-                target == Target::Newest && precedes(span, best.timeline) && !is_foreign
+            if precedes(span, best.timeline) || best.end().since(span.end()) > CONCURRENT {
+                return Ok(true);
             }
-            Target::Newest if span.end().since(last_seen) > CLOCK_SKEW && other.revision < point.revision => false,
-            Target::Newest if precedes(span, best.timeline) || best.end().since(span.end()) > CONCURRENT => true,
-            _ if is_undone(span.timeline, best.timeline, point.revision) => false,
-            _ if is_undone(best.timeline, span.timeline, point.revision) => false,
-            _ => agree(fetcher, [span.timeline, best.timeline], [other.revision, point.revision]).await?,
-        };
-        // An idle cluster is silent for minutes, so a rehearsal beside it can look like its successor.
-        if catalog.are_apart(span.timeline, best.timeline)
-            && span.timeline.may_grow(best.timeline.id.began().since(span.end()))
+        }
+
+        if is_undone(span.timeline, best.timeline, self.revision)
+            || is_undone(best.timeline, span.timeline, self.revision)
         {
-            point.warnings.push(format!(
-                "this history has begun shortly after the last sign of another. If it has replaced that one, go on. \
-                 Only if it is a rehearsal or a copy, add --timeline {}",
-                span.timeline.id.name
-            ));
+            return Ok(false);
         }
-        if !is_consistent {
-            others.push(span);
-        } else if catalog.are_apart(span.timeline, best.timeline) {
-            superseded.push(span);
-        }
+        agree(self.fetcher, [span.timeline, best.timeline], [revision, self.revision]).await
     }
-    if let (Target::Revision(revision), true) = (target, others.is_empty()) {
-        // After a restore, a later timeline can have another revision of this number in its snapshot.
-        let is_rival = |span: &Span<'_>| {
+
+    /// A restore or a fork can succeed a history. A second bootstrap is another cluster, and so is a second start with
+    /// the token of one restore.
+    fn has_other_origin_than(&self, span: Span<'_>) -> bool {
+        let Some(own) = self.catalog.lineage_of(self.best.timeline) else { return false };
+        let has_token = self.catalog.parent(self.best.timeline.id.cluster).is_some();
+        if own.is_restored() && !has_token {
+            return false;
+        }
+
+        self.catalog.lineage_of(span.timeline).is_some_and(|other| own.has_other_origin(&other))
+    }
+
+    /// After a restore, a later timeline can have another revision of the requested number in its snapshot.
+    async fn rival_in_a_snapshot(&self) -> Result<Option<Span<'a>>, Error> {
+        let Target::Revision(revision) = self.target else { return Ok(None) };
+
+        let others = self.catalog.spans().filter(|span| {
             let has_revision = span.snapshot().oldest < revision && revision < span.snapshot().revision;
             has_revision
-                && span.timeline.id != best.timeline.id
+                && span.timeline.id != self.best.timeline.id
                 && !span.timeline.spans().any(|it| it.reaches(revision))
-        };
-        if let Some(rival) = catalog.spans().filter(is_rival).max_by_key(|span| span.snapshot().time) {
-            others.extend((!is_same(fetcher, [rival, best], revision).await?).then_some(rival));
+        });
+        let Some(latest) = others.max_by_key(|span| span.snapshot().time) else { return Ok(None) };
+
+        let is_same = is_same(self.fetcher, [latest, self.best], revision).await?;
+        Ok((!is_same).then_some(latest))
+    }
+
+    /// Members that were forgotten in a restore can go on, and archive too. `time` is that of the chosen state.
+    fn warning_of_restore(&self, time: Option<Time>) -> Option<String> {
+        let time = time.unwrap_or_default().floor();
+        let restored = self.catalog.timelines.values().find(|it| {
+            let parent = self.catalog.parent(it.id.cluster);
+            it.record.is_some()
+                && it.id.began() < time
+                && parent.is_some_and(|parent| parent.cluster == self.best.timeline.id.cluster)
+        })?;
+
+        Some(format!(
+            "by then, another cluster was restored from this one. For its state, add --timeline {:x}",
+            restored.id.cluster
+        ))
+    }
+
+    /// An idle cluster is silent for minutes, so a rehearsal beside it can look like its successor.
+    fn warning_of_rehearsal(&self, span: Span<'_>) -> Option<String> {
+        let silence = self.best.timeline.id.began().since(span.end());
+        if !self.catalog.are_apart(span.timeline, self.best.timeline) || !span.timeline.may_grow(silence) {
+            return None;
         }
+
+        Some(format!(
+            "this history has begun shortly after the last sign of another. If it has replaced that one, go on. Only if \
+             it is a rehearsal or a copy, add --timeline {}",
+            span.timeline.id.name
+        ))
     }
-    if others.is_empty() {
-        return Ok(Some((best, point)));
-    }
+}
+
+/// The refusal that lets the user choose. `superseded` is in the order of revisions.
+fn several_histories(best: Span<'_>, mut rivals: Vec<Span<'_>>, superseded: Vec<Span<'_>>) -> Error {
+    rivals.sort_by_key(|span| Reverse((span.timeline.last_revision(), span.end())));
+
     // A timeline stands for those whose writes it provably has. Equal cluster ids prove nothing.
-    others.sort_by_key(|span| std::cmp::Reverse((span.timeline.last_revision(), span.end())));
-    superseded.reverse();
-    let mut offered = vec![best];
-    for span in others.into_iter().chain(superseded) {
-        let stands_for = |it: &Span<'_>| it.timeline.id.cluster == span.timeline.id.cluster && is_continued(span, *it);
-        if !offered[1..].iter().any(stands_for) {
+    let mut offered: Vec<Span<'_>> = Vec::new();
+    for span in rivals.into_iter().chain(superseded.into_iter().rev()) {
+        if !offered.iter().any(|it| it.timeline.id.cluster == span.timeline.id.cluster && is_continued(span, *it)) {
             offered.push(span);
         }
     }
-    offered.sort_by_key(|span| std::cmp::Reverse(span.timeline.end()));
-    let line = |span: &Span<'_>| {
-        let (id, revision, end) = (&span.timeline.id, span.timeline.last_revision(), span.timeline.end().floor());
-        format!("\n  --timeline {}  (cluster {:x}, up to revision {revision} at {end})", id.name, id.cluster)
-    };
-    Err(Error::Unavailable(format!(
+    assert!(!offered.is_empty(), "the user has a choice");
+
+    offered.insert(0, best);
+    offered.sort_by_key(|span| Reverse(span.timeline.end()));
+    Error::Unavailable(format!(
         "the archive has several histories, of different clusters or from before and after a restore. Choose one; the most recent is first:{}",
-        offered.iter().map(line).collect::<String>()
-    )))
+        offered.iter().map(|span| offer(span.timeline)).collect::<String>()
+    ))
+}
+
+/// A line of that refusal.
+fn offer(timeline: &Timeline) -> String {
+    format!(
+        "\n  --timeline {}  (cluster {:x}, up to revision {} at {})",
+        timeline.id.name,
+        timeline.id.cluster,
+        timeline.last_revision(),
+        timeline.end().floor()
+    )
 }
 
 /// For each timeline, the latest span that has the target.
@@ -153,6 +239,7 @@ fn candidates(catalog: &Catalog, target: Target) -> Vec<Span<'_>> {
         Target::Time(time) => (span.snapshot().time..=span.end()).contains(&time),
     };
     let mut found: Vec<_> = catalog.timelines.values().filter_map(|it| it.spans().rfind(has_target)).collect();
+
     if target == Target::Newest {
         // Of two equal states, the one that was continued has the older users, whatever the clocks have said.
         let heads = catalog.heads();
@@ -163,7 +250,10 @@ fn candidates(catalog: &Catalog, target: Target) -> Vec<Span<'_>> {
         };
         found.retain(|it| !last.iter().any(|head| head.timeline.id != it.timeline.id && replaces(head, it)));
     }
-    if let (Target::Revision(revision), true) = (target, found.is_empty()) {
+
+    if found.is_empty()
+        && let Target::Revision(revision) = target
+    {
         // A snapshot has the history since the last compaction. The earliest is closest to the revision.
         found.extend(catalog.spans().filter(|it| (it.snapshot().oldest..it.snapshot().revision).contains(&revision)));
         found.sort_by_key(|span| (span.timeline.id.cluster, span.snapshot().time));
@@ -185,7 +275,8 @@ async fn add_idle<'a>(
 ) -> Result<(), Error> {
     let mut ended: Vec<_> =
         catalog.timelines.values().filter_map(|it| it.spans().rfind(|span| span.end() < time)).collect();
-    ended.sort_by_key(|span| std::cmp::Reverse(span.end()));
+    ended.sort_by_key(|span| Reverse(span.end()));
+
     for span in ended {
         if found.iter().all(|(other, _)| catalog.are_apart(span.timeline, other.timeline))
             && let Some(next) = catalog.after_idle(span).filter(|next| next.snapshot().time > time)
@@ -224,9 +315,11 @@ async fn at_time(fetcher: &Fetcher, span: Span<'_>, time: Time) -> Result<Point,
     let mut point = Point { revision: span.snapshot().revision, time: Some(time), ..Point::default() };
     let at = span.chunks.partition_point(|chunk| chunk.label.arrived <= time && chunk.label.confirmed < time);
     let Some(chunk) = span.chunks.get(at) else { return Ok(point) };
+
     let header = fetcher.chunk(span.timeline, chunk).await?.header;
     let (before, after) = header.marks.split_at(header.marks.partition_point(|mark| mark.arrived <= time.0));
     point.revision = point.revision.max(before.last().map_or(header.after, |mark| mark.revision));
+
     if let Some(next) = after.first()
         && let confirmed = Time(next.confirmed).max(span.snapshot().time)
         && time.since(confirmed) > LATE

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::rules::{self, Deletion, Kinship, Standing};
+use super::rules::{self, Deletion, Need, Relation};
 use crate::catalog::{Catalog, Span, Timeline};
 use crate::name::{BLOCK, Label, Manifest, Name, TimelineId};
 use crate::{Retain, Time};
@@ -28,15 +28,9 @@ pub fn retention(catalog: &Catalog, heads: &[&Timeline], timeline: &Timeline, ag
     heads.iter().filter(may_continue).map(|head| head.retain()).fold(own.unwrap_or(Retain::Unknown), Retain::max)
 }
 
-fn standing(
-    catalog: &Catalog,
-    tips: &[&Timeline],
-    periods: &Periods<'_>,
-    timeline: &Timeline,
-    age: Age<'_>,
-) -> Standing {
+fn need(catalog: &Catalog, tips: &[&Timeline], periods: &Periods<'_>, timeline: &Timeline, age: Age<'_>) -> Need {
     if age(timeline, timeline.active()) <= periods[&timeline.id] {
-        return Standing::Recent;
+        return Need::Recent;
     }
 
     let age_of = |span: Span<'_>| age(span.timeline, span.snapshot().time);
@@ -48,14 +42,14 @@ fn standing(
         age_of(span) >= period && span.snapshot().revision >= timeline.last_revision() && Some(rank(span)) > newest
     };
 
-    let mut standing = Standing::Last;
+    let mut need = Need::Last;
     for tip in tips.iter().filter(|tip| tip.passes(timeline)) {
         if tip.id == timeline.id || !catalog.spans().filter(|it| tip.passes(it.timeline)).any(replaces) {
-            return Standing::Last;
+            return Need::Last;
         }
-        standing = Standing::Replaced;
+        need = Need::Replaced;
     }
-    standing
+    need
 }
 
 /// The objects of a timeline that have expired.
@@ -77,7 +71,7 @@ impl Expiry {
         catalog: &Catalog,
         least: Option<Retain>,
         age: Age<'_>,
-        kinship: &dyn Fn(&Timeline) -> Kinship,
+        relation: &dyn Fn(&Timeline) -> Relation,
     ) -> Expiry {
         let heads = catalog.heads();
         let tips = catalog.tips();
@@ -90,8 +84,8 @@ impl Expiry {
 
         let mut expiry = Expiry(BTreeMap::new());
         for (id, timeline) in &catalog.timelines {
-            let standing = standing(catalog, &tips, &periods, timeline, age);
-            let expired = match rules::deletion(kinship(timeline), standing) {
+            let need = need(catalog, &tips, &periods, timeline, age);
+            let expired = match rules::deletion(relation(timeline), need) {
                 Deletion::Nothing => None,
                 Deletion::OldSnapshots => {
                     let period = |time: Time| {

@@ -26,7 +26,7 @@ pub fn link(proof: Proof, has_ended: bool, own: Retain, earlier: Retain) -> Link
 
 /// How a timeline is related to the archiver that asks.
 #[derive(Clone, Copy)]
-pub enum Kinship {
+pub enum Relation {
     /// It is the archiver's own, or an earlier one of its history.
     Linked,
     /// It has ended, and may be of this cluster or of one in its series of restores.
@@ -39,7 +39,7 @@ pub enum Kinship {
 
 /// What a timeline is still needed for.
 #[derive(Clone, Copy)]
-pub enum Standing {
+pub enum Need {
     /// It reaches into its period, or has none.
     Recent,
     /// It is older, but no later snapshot can take its place. It may have the newest state of its history.
@@ -58,10 +58,10 @@ pub enum Deletion {
 }
 
 /// Decides what is deleted of a timeline.
-pub fn deletion(kinship: Kinship, standing: Standing) -> Deletion {
-    match (kinship, standing) {
-        (Kinship::Growing | Kinship::Twin, _) => Deletion::Nothing,
-        (Kinship::Linked | Kinship::Ended, Standing::Recent | Standing::Last) => Deletion::OldSnapshots,
-        (Kinship::Linked | Kinship::Ended, Standing::Replaced) => Deletion::Everything,
+pub fn deletion(relation: Relation, need: Need) -> Deletion {
+    match (relation, need) {
+        (Relation::Growing | Relation::Twin, _) => Deletion::Nothing,
+        (Relation::Linked | Relation::Ended, Need::Recent | Need::Last) => Deletion::OldSnapshots,
+        (Relation::Linked | Relation::Ended, Need::Replaced) => Deletion::Everything,
     }
 }
