@@ -11,6 +11,7 @@ use crate::admin::{Admin, LIFETIME_DEFAULT};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::host::Host;
 use crate::issue::{self, Names};
+use crate::port::Port;
 use crate::running::{Running, when_healthy};
 use crate::shared::Shared;
 use crate::{files, folders, remove, texts, update};
@@ -34,7 +35,7 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
     let settings = texts::configuration(host, "", "existing", common.text())?;
     // A company's authority may exclude the name.
     let (holder, names) = (issue::host(&admin.ledger()?, &host.name), issue::configured_names(&settings));
-    issue::host_issuer(admin, &admin.issuer("client")?, "client", &holder, &names, LIFETIME_DEFAULT)?;
+    issue::host_issuer(admin, &admin.issuer(Port::Client)?, Port::Client, &holder, &names, LIFETIME_DEFAULT)?;
     let running = Running::connect(admin).await?;
     running.warn_if_outdated(admin, warn)?;
     let (folders, mut members) = (folders::all(admin, Some(&running), warn)?, running.members.clone());

@@ -8,11 +8,10 @@ use tls::{Holder, Issuer, LEDGER_FILE, Ledger, Pair};
 
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
+use crate::port::Port;
 use crate::settings::Settings;
 
 pub const ROOT_USER: &str = "root";
-/// The two authorities. The state of the last decides whether a rotation is in progress.
-pub const SIDES: [&str; 2] = ["peer", "client"];
 pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The folder of the operator. Other processes cannot open it while this exists.
@@ -23,16 +22,16 @@ pub struct Admin {
     _lock: Option<File>,
 }
 
-pub fn trusted_file(folder: &Path, side: &str) -> PathBuf {
-    folder.join(format!("authority/{side}-ca.pem"))
+pub fn trusted_file(folder: &Path, port: Port) -> PathBuf {
+    folder.join(format!("authority/{port}-ca.pem"))
 }
 
-pub fn issuer_file(folder: &Path, side: &str) -> PathBuf {
-    folder.join(format!("authority/{side}-issuer.pem"))
+pub fn issuer_file(folder: &Path, port: Port) -> PathBuf {
+    folder.join(format!("authority/{port}-issuer.pem"))
 }
 
 pub fn has_plain_certificate(host: &Path) -> bool {
-    Issuer::read(&issuer_file(host, "client")).is_ok_and(|issuer| issuer.is_finished())
+    Issuer::read(&issuer_file(host, Port::Client)).is_ok_and(|issuer| issuer.is_finished())
 }
 
 pub fn ledger_file(folder: &Path) -> PathBuf {
@@ -52,8 +51,8 @@ pub fn read_authority(path: &Path) -> Result<Issuer> {
     Err(Error::Argument(format!("{} {problem}", path.display())))
 }
 
-pub fn authority_name(side: &str) -> String {
-    format!("etcd {side} authority")
+pub fn authority_name(port: Port) -> String {
+    format!("etcd {port} authority")
 }
 
 pub fn pair(folder: &Path) -> Pair {
@@ -73,10 +72,10 @@ pub fn set_endpoints(folder: &Path, endpoints: &[String]) -> Result<()> {
 impl Admin {
     /// Writes the authorities and the settings of a new cluster. `given` is a company's authority for the client port.
     pub(crate) fn create(path: PathBuf, common: &str, mut given: Option<Issuer>) -> Result<Admin> {
-        for side in SIDES {
-            let generate = || Issuer::generate(&issuer_file(&path, side), &authority_name(side), None);
-            let issuer = given.take_if(|_| side == "client").map_or_else(generate, Ok)?;
-            write_authority(&path, side, &issuer, &issuer.added_to(b""))?;
+        for port in Port::BOTH {
+            let generate = || Issuer::generate(&issuer_file(&path, port), &authority_name(port), None);
+            let issuer = given.take_if(|_| port == Port::Client).map_or_else(generate, Ok)?;
+            write_authority(&path, port, &issuer, &issuer.added_to(b""))?;
         }
         files::write(&path.join("common.yaml"), common, PUBLIC)?;
         Ok(Admin { path, is_plain: true, _lock: None })
@@ -102,7 +101,7 @@ impl Admin {
     /// Warns of what the certificates of hosts cannot do.
     pub(crate) fn warn_of_limits(&self, warn: Warn<'_>) -> Result<()> {
         let hosts = files::entries(&self.path.join("hosts"));
-        if hosts.iter().flat_map(|host| Issuer::read(&issuer_file(host, "client"))).any(|it| !it.is_finished()) {
+        if hosts.iter().flat_map(|host| Issuer::read(&issuer_file(host, Port::Client))).any(|it| !it.is_finished()) {
             warn(Warning::NameConstraints);
         }
         self.warn_of_end(warn)
@@ -119,19 +118,19 @@ impl Admin {
         files::check_new_folder(&folder).map(|()| folder)
     }
 
-    pub(crate) fn issuer(&self, side: &str) -> Result<Issuer> {
-        Ok(Issuer::read(&issuer_file(&self.path, side))?)
+    pub(crate) fn issuer(&self, port: Port) -> Result<Issuer> {
+        Ok(Issuer::read(&issuer_file(&self.path, port))?)
     }
 
-    pub(crate) fn trusted(&self, side: &str) -> Result<String> {
-        files::read(&trusted_file(&self.path, side))
+    pub(crate) fn trusted(&self, port: Port) -> Result<String> {
+        files::read(&trusted_file(&self.path, port))
     }
 
     /// The content of a client's `ca.pem`. OpenSSL needs the root above a company's authority. Members must not trust
     /// that, or each certificate of the company would name a user.
     pub(crate) fn trusted_by_clients(&self) -> Result<String> {
-        let mut text = format!("{}\n", self.trusted("client")?.trim_end());
-        for root in self.retiring("client")?.iter().chain([&self.issuer("client")?]).map(Issuer::root_pem) {
+        let mut text = format!("{}\n", self.trusted(Port::Client)?.trim_end());
+        for root in self.retiring(Port::Client)?.iter().chain([&self.issuer(Port::Client)?]).map(Issuer::root_pem) {
             if !text.contains(&root) {
                 text += &root;
             }
@@ -140,20 +139,20 @@ impl Admin {
     }
 
     /// The authorities before each rotation, oldest first.
-    pub(crate) fn previous(&self, side: &str) -> Vec<Issuer> {
-        files::entries(&self.path.join("previous")).iter().flat_map(|it| Issuer::read(&issuer_file(it, side))).collect()
+    pub(crate) fn previous(&self, port: Port) -> Vec<Issuer> {
+        files::entries(&self.path.join("previous")).iter().flat_map(|it| Issuer::read(&issuer_file(it, port))).collect()
     }
 
     /// The ids of the authorities that rotations have replaced.
     pub fn replaced_authorities(&self) -> Vec<String> {
-        SIDES.into_iter().flat_map(|side| self.previous(side)).map(|issuer| issuer.id()).collect()
+        Port::BOTH.into_iter().flat_map(|port| self.previous(port)).map(|issuer| issuer.id()).collect()
     }
 
     /// The authorities that are replaced, and still trusted.
-    pub(crate) fn retiring(&self, side: &str) -> Result<Vec<Issuer>> {
-        let (current, trusted) = (self.issuer(side)?.id(), self.trusted(side)?);
+    pub(crate) fn retiring(&self, port: Port) -> Result<Vec<Issuer>> {
+        let (current, trusted) = (self.issuer(port)?.id(), self.trusted(port)?);
         Ok(self
-            .previous(side)
+            .previous(port)
             .into_iter()
             .filter(|it| it.id() != current && it.is_trusted(trusted.as_bytes()))
             .collect())
@@ -161,17 +160,17 @@ impl Admin {
 
     /// Whether the hosts have got the key of a current authority.
     pub(crate) fn has_shared_keys(&self) -> Result<bool> {
-        Ok(are_shared(&[self.issuer("peer")?], &[self.issuer("client")?]))
+        Ok(are_shared(&[self.issuer(Port::Peer)?], &[self.issuer(Port::Client)?]))
     }
 
     /// The same, also during the rotation that ends this.
     pub(crate) fn trusts_shared_keys(&self) -> Result<bool> {
-        Ok(self.has_shared_keys()? || are_shared(&self.retiring("peer")?, &self.retiring("client")?))
+        Ok(self.has_shared_keys()? || are_shared(&self.retiring(Port::Peer)?, &self.retiring(Port::Client)?))
     }
 
     /// Warns if a renewal cannot end the warnings about an expiry.
     pub(crate) fn warn_of_end(&self, warn: Warn<'_>) -> Result<()> {
-        let left = self.issuer("client")?.not_after().duration_since(SystemTime::now()).unwrap_or_default();
+        let left = self.issuer(Port::Client)?.not_after().duration_since(SystemTime::now()).unwrap_or_default();
         if left.as_secs_f64() < inspect::CERTIFICATE_WARNING_SECONDS {
             warn(Warning::AuthorityEnds(left));
         }
@@ -223,7 +222,9 @@ impl Admin {
 
     /// Copies the authorities with their keys.
     pub(crate) fn copy_authorities(&self, folder: &Path) -> Result<()> {
-        SIDES.into_iter().try_for_each(|side| write_authority(folder, side, &self.issuer(side)?, &self.trusted(side)?))
+        Port::BOTH
+            .into_iter()
+            .try_for_each(|port| write_authority(folder, port, &self.issuer(port)?, &self.trusted(port)?))
     }
 }
 
@@ -233,8 +234,8 @@ fn are_shared(peer: &[Issuer], client: &[Issuer]) -> bool {
 }
 
 /// The trusted authorities are replaced first. After an interruption, the old issuer shows the step as not taken.
-pub fn write_authority(folder: &Path, side: &str, issuer: &Issuer, trusted: &str) -> Result<()> {
+pub fn write_authority(folder: &Path, port: Port, issuer: &Issuer, trusted: &str) -> Result<()> {
     files::create_directory(&folder.join("authority"))?;
-    let (public, secret) = (trusted_file(folder, side), issuer_file(folder, side));
+    let (public, secret) = (trusted_file(folder, port), issuer_file(folder, port));
     Ok(tls::replace_files(&[(&public, trusted, PUBLIC), (&secret, &issuer.to_pem(), SECRET)])?)
 }

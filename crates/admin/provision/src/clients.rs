@@ -15,6 +15,7 @@ use crate::admin::{Admin, ROOT_USER};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::host::check_name;
 use crate::issue::{self, PASSWORD_FILE};
+use crate::port::Port;
 use crate::running::{Running, unless};
 use crate::{files, remove, update};
 
@@ -151,7 +152,7 @@ pub async fn add_client(
     })?;
 
     admin.warn_of_limits(warn)?;
-    let ends_with_authority = issued.not_after >= admin.issuer("client")?.not_after();
+    let ends_with_authority = issued.not_after >= admin.issuer(Port::Client)?.not_after();
     let kept_roles = kept_roles.map(|roles| roles.iter().map(describe_role).collect());
     Ok(AddedClient { folder, expiry: issued.not_after, ends_with_authority, kept_roles })
 }

@@ -9,6 +9,8 @@ use inspect::words::{duration, list};
 use quorate_client::Trouble;
 use syntax::go::system_error;
 
+use crate::port::Port;
+
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 /// Why an operation has failed.
@@ -219,8 +221,8 @@ pub enum Warning {
     UserNotRestored(String),
     /// The authority for clients has only this time left.
     AuthorityEnds(Duration),
-    /// Old files of this side, `peer` or `client`, do not accept the new authority.
-    NotTrusted(String),
+    /// Old files of this port do not accept the new authority.
+    NotTrusted(Port),
     /// This file has more than the current authority after a rotation.
     OtherAuthorities(PathBuf),
     /// The hosts can still issue any certificate.
@@ -310,8 +312,8 @@ impl fmt::Display for Warning {
                 "the authority expires in {}, and no certificate lasts longer. Replace it with `etcdutl cluster rotate`",
                 duration(left.as_secs_f64())
             ),
-            Warning::NotTrusted(side) => {
-                write!(out, "{side}s that trust only the old authority cannot connect to a host with the new files")
+            Warning::NotTrusted(port) => {
+                write!(out, "{port}s that trust only the old authority cannot connect to a host with the new files")
             }
             Warning::OtherAuthorities(file) => write!(
                 out,

@@ -13,6 +13,7 @@ use crate::admin::{Admin, issuer_file, pair};
 use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::files;
 use crate::issue::{self, Names};
+use crate::port::Port;
 use crate::running::Running;
 use crate::settings::Settings;
 
@@ -42,14 +43,14 @@ pub fn recognise(admin: &Admin, running: Option<&Running>, path: &Path) -> Resul
     if fs::canonicalize(path).map_err(files::failed("open the folder", path))? == admin.path {
         return Ok(client(&admin.path, issue::operator()));
     }
-    let proof =
-        proof(&admin.issuer("client")?, &admin.previous("client"), path).ok_or_else(|| skipped(Skip::Foreign))?;
+    let proof = proof(&admin.issuer(Port::Client)?, &admin.previous(Port::Client), path)
+        .ok_or_else(|| skipped(Skip::Foreign))?;
     let folder = match proof {
         Proof::Client(holder) => client(path, holder),
         Proof::Host(issuer) => {
             // A restored cluster has only the client authority in common with the old one.
-            let mut known = admin.previous("peer").into_iter().chain([admin.issuer("peer")?]);
-            if Issuer::read(&issuer_file(path, "peer")).is_ok_and(|own| !known.any(|it| it.covers(&own))) {
+            let mut known = admin.previous(Port::Peer).into_iter().chain([admin.issuer(Port::Peer)?]);
+            if Issuer::read(&issuer_file(path, Port::Peer)).is_ok_and(|own| !known.any(|it| it.covers(&own))) {
                 return Err(skipped(Skip::Foreign));
             }
             let file = path.join("etcd.yaml");
@@ -94,7 +95,7 @@ fn proof(current: &Issuer, previous: &[Issuer], path: &Path) -> Option<Proof> {
             authorities.enumerate().find_map(|(index, it)| Some((index, it.issued_to(&pair(path))?)))?;
         (known, pair(path).read().ok()?.0.len() > 1, Proof::Client(holder))
     } else {
-        let found = Issuer::read(&issuer_file(path, "client")).ok()?;
+        let found = Issuer::read(&issuer_file(path, Port::Client)).ok()?;
         (authorities.position(|it| it.covers(&found))?, found.has_predecessor(), Proof::Host(Box::new(found)))
     };
     // The folder is from after a rotation that is still in progress in the admin folder.

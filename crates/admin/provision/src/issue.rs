@@ -7,11 +7,12 @@ use std::time::{Duration, SystemTime};
 use tls::{Holder, HolderKind, HostIssuer, Issued, Issuer, Ledger, Pair, Subject};
 
 use crate::admin::{
-    Admin, LIFETIME_DEFAULT, ROOT_USER, SIDES, issuer_file, ledger_file, pair, set_endpoints, write_authority,
+    Admin, LIFETIME_DEFAULT, ROOT_USER, issuer_file, ledger_file, pair, set_endpoints, write_authority,
 };
 use crate::error::{Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::host::Host;
+use crate::port::Port;
 use crate::settings::Settings;
 use crate::texts::{self, User};
 
@@ -33,7 +34,7 @@ pub fn peer_url(admin: &Admin, host: &str) -> Option<String> {
 
 /// The names for which a host got its last issuer.
 pub fn issued_names(admin: &Admin, host: &str) -> Names {
-    Issuer::read(&issuer_file(&host_copy(admin, host), "client")).map(|it| it.names()).unwrap_or_default()
+    Issuer::read(&issuer_file(&host_copy(admin, host), Port::Client)).map(|it| it.names()).unwrap_or_default()
 }
 
 /// The hosts in the URLs of a member's settings.
@@ -80,15 +81,15 @@ pub fn write_member(
 pub fn host_issuer(
     admin: &Admin,
     authority: &Issuer,
-    side: &str,
+    port: Port,
     holder: &Holder,
     names: &Names,
     lifetime: Duration,
 ) -> Result<Issuer> {
     let mut others = names_in(admin.endpoints().unwrap_or_default().iter().map(String::as_str));
     others.extend(admin.ledger()?.valid(HolderKind::Host).flat_map(|host| issued_names(admin, &host.name)));
-    let kind = match side {
-        "peer" => HostIssuer::Peer,
+    let kind = match port {
+        Port::Peer => HostIssuer::Peer,
         _ if admin.is_plain => HostIssuer::Plain,
         _ => HostIssuer::Client,
     };
@@ -104,12 +105,12 @@ pub fn renew_host(
     lifetime: Option<Duration>,
 ) -> Result<Option<SystemTime>> {
     let lifetime = lifetime.unwrap_or_else(|| admin.host_lifetime());
-    let [peer, client] = SIDES.map(|side| host_issuer(admin, &admin.issuer(side)?, side, holder, names, lifetime));
+    let [peer, client] = Port::BOTH.map(|port| host_issuer(admin, &admin.issuer(port)?, port, holder, names, lifetime));
     let issuers = [peer?, client?];
     let ledger = admin.record(|ledger| ledger.issue(holder.clone()))?;
     for folder in [&host_copy(admin, &holder.name), folder] {
-        for (side, issuer) in SIDES.into_iter().zip(&issuers) {
-            write_authority(folder, side, issuer, &admin.trusted(side)?)?;
+        for (port, issuer) in Port::BOTH.into_iter().zip(&issuers) {
+            write_authority(folder, port, issuer, &admin.trusted(port)?)?;
         }
         files::write(&ledger_file(folder), &ledger.to_string(), PUBLIC)?;
     }
@@ -125,15 +126,15 @@ pub fn write_for_etcd(
     lifetime: Option<Duration>,
 ) -> Result<SystemTime> {
     let lifetime = lifetime.unwrap_or_else(|| admin.host_lifetime());
-    let write = |side, file| {
-        let authority = admin.issuer(side)?;
-        let hosts = Vec::from_iter(host_issuer(admin, &authority, side, holder, names, lifetime)?.names());
+    let write = |port, file| {
+        let authority = admin.issuer(port)?;
+        let hosts = Vec::from_iter(host_issuer(admin, &authority, port, holder, names, lifetime)?.names());
         let subject =
             Subject { holder: Some(holder.clone()), name: format!("member {}", holder.name), hosts, lifetime };
         let [certificate, key] = ["", "-key"].map(|end| folder.join(format!("tls/{file}{end}.pem")));
         Result::Ok(authority.issue(&Pair { certificate, key }, &subject, SystemTime::now())?.not_after)
     };
-    Ok(write("peer", "peer")?.min(write("client", "server")?))
+    Ok(write(Port::Peer, "peer")?.min(write(Port::Client, "server")?))
 }
 
 pub fn operator() -> Holder {
@@ -156,7 +157,7 @@ pub fn write_client(
 
 /// Without a `lifetime`, the certificate gets that of its predecessor.
 pub fn renew_client(admin: &Admin, folder: &Path, holder: &Holder, lifetime: Option<Duration>) -> Result<Issued> {
-    let issuer = if folder == admin.path { operator_issuer(admin)? } else { admin.issuer("client")? };
+    let issuer = if folder == admin.path { operator_issuer(admin)? } else { admin.issuer(Port::Client)? };
     let (subject, now) = (subject(folder, holder, lifetime), SystemTime::now());
     admin.record(|ledger| ledger.issue(holder.clone()))?;
     files::write(&folder.join("ca.pem"), &admin.trusted_by_clients()?, PUBLIC)?;
@@ -176,7 +177,7 @@ pub fn renew_operator(admin: &Admin) -> Result<()> {
 
 /// Without a cross-certificate, only the old authority is trusted by all members during a rotation.
 fn operator_issuer(admin: &Admin) -> Result<Issuer> {
-    let (current, old) = (admin.issuer("client")?, admin.retiring("client")?.pop());
+    let (current, old) = (admin.issuer(Port::Client)?, admin.retiring(Port::Client)?.pop());
     Ok(old.filter(|old| !current.has_predecessor() && old.check().is_ok()).unwrap_or(current))
 }
 

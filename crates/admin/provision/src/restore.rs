@@ -18,6 +18,7 @@ use crate::folders::{self, Folder};
 use crate::host::Host;
 use crate::init::archive_location;
 use crate::issue::{self, Names};
+use crate::port::Port;
 use crate::replaced::{Recovery, Replaced};
 use crate::settings::Settings;
 use crate::shared::{BASE_FILE, Shared, VARIABLES_FILE};
@@ -339,8 +340,8 @@ impl<'a> Layout<'a> {
         admin.record(|ledger| self.add_revocations(ledger))?;
         // The old hosts must not reach the new peer ports. With shared keys, a rotation is needed for that.
         if !keeps_peers {
-            let issuer = Issuer::generate(&issuer_file(&path, "peer"), &authority_name("peer"), None)?;
-            write_authority(&path, "peer", &issuer, &issuer.added_to(b""))?;
+            let issuer = Issuer::generate(&issuer_file(&path, Port::Peer), &authority_name(Port::Peer), None)?;
+            write_authority(&path, Port::Peer, &issuer, &issuer.added_to(b""))?;
             admin.record(Ledger::forget_hosts)?;
         }
         Ok(admin)

@@ -21,11 +21,12 @@ use proto::quoratepb::{ClientCertificate, Identities, MemberSurvey, SurveyReques
 use tls::{Issuer, authority_ids};
 
 use crate::admin::{
-    Admin, LIFETIME_DEFAULT, ROOT_USER, SIDES, authority_name, issuer_file, pair, read_authority, trusted_file,
+    Admin, LIFETIME_DEFAULT, ROOT_USER, authority_name, issuer_file, pair, read_authority, trusted_file,
     write_authority,
 };
 use crate::error::{Error, Result, Warn, Warning, troubles};
 use crate::folders::{self, Folder};
+use crate::port::Port;
 use crate::running::{self, Running};
 use crate::update::{self, Changes, Renewed};
 use crate::{files, issue};
@@ -77,8 +78,8 @@ pub async fn rotate(
     warn: Warn<'_>,
 ) -> Result<(Rotation, Renewed)> {
     let given = authority.map(read_authority).transpose()?;
-    let (has_begun, is_in_progress) = (is_rotating(admin, "peer")?, is_rotating(admin, "client")?);
-    let current = admin.issuer("client")?.id();
+    let (has_begun, is_in_progress) = (is_rotating(admin, Port::Peer)?, is_rotating(admin, Port::Client)?);
+    let current = admin.issuer(Port::Client)?.id();
     if given.as_ref().is_some_and(|it| it.id() != current) && (is_in_progress || step == Step::Finish) {
         return Err(Error::NotRotated(
             "--authority is for the first step, after any earlier rotation is finished".to_owned(),
@@ -126,29 +127,29 @@ pub async fn rotate(
 
 /// Whether another copy of the admin folder has begun a rotation.
 fn has_other_rotation(admin: &Admin, running: Option<&Running>) -> Result<bool> {
-    let mut known = authority_ids(admin.trusted("client")?.as_bytes());
-    known.extend(admin.previous("client").iter().map(Issuer::id));
+    let mut known = authority_ids(admin.trusted(Port::Client)?.as_bytes());
+    known.extend(admin.previous(Port::Client).iter().map(Issuer::id));
     let observed = running.iter().flat_map(|it| &it.survey).filter_map(|it| it.observation.as_ref());
     let rotating = observed.filter(|it| it.is_rotating).filter_map(|it| it.identities.as_ref());
     Ok(rotating.flat_map(|it| &it.client_authorities).any(|id| !known.contains(id)))
 }
 
-fn is_rotating(admin: &Admin, side: &str) -> Result<bool> {
-    Ok(admin.issuer(side)?.has_predecessor() || !admin.retiring(side)?.is_empty())
+fn is_rotating(admin: &Admin, port: Port) -> Result<bool> {
+    Ok(admin.issuer(port)?.has_predecessor() || !admin.retiring(port)?.is_empty())
 }
 
 fn begin(admin: &Admin, mut given: Option<Issuer>, folders: &[Folder], checks: Checks, warn: Warn<'_>) -> Result<()> {
     let mut successors = Vec::new();
-    for side in SIDES {
-        if !is_rotating(admin, side)? {
+    for port in Port::BOTH {
+        if !is_rotating(admin, port)? {
             successors
-                .push((side, successor(admin, side, given.take_if(|_| side == "client"), folders, checks, warn)?));
+                .push((port, successor(admin, port, given.take_if(|_| port == Port::Client), folders, checks, warn)?));
         }
     }
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     admin.copy_authorities(&admin.path.join(format!("previous/{}", now.as_millis())))?;
-    let write = |(side, new): &(&str, Issuer)| {
-        write_authority(&admin.path, side, new, &new.added_to(admin.trusted(side)?.as_bytes()))
+    let write = |(port, new): &(Port, Issuer)| {
+        write_authority(&admin.path, *port, new, &new.added_to(admin.trusted(*port)?.as_bytes()))
     };
     successors.iter().try_for_each(write)
 }
@@ -156,47 +157,47 @@ fn begin(admin: &Admin, mut given: Option<Issuer>, folders: &[Folder], checks: C
 /// The next authority, if both steps can be taken with it.
 fn successor(
     admin: &Admin,
-    side: &str,
+    port: Port,
     given: Option<Issuer>,
     folders: &[Folder],
     checks: Checks,
     warn: Warn<'_>,
 ) -> Result<Issuer> {
-    let old = admin.issuer(side)?;
-    let generate = |old| Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), old);
+    let old = admin.issuer(port)?;
+    let generate = |old| Issuer::generate(&issuer_file(&admin.path, port), &authority_name(port), old);
     let new = match given {
         Some(new) => new,
-        None if side == "client" && !old.is_generated() && checks != Checks::Skipped => {
+        None if port == Port::Client && !old.is_generated() && checks != Checks::Skipped => {
             let reason =
                 "the cluster has your own authority. Give its successor with --authority, or let --force generate one";
             return Err(Error::NotRotated(reason.to_owned()));
         }
         None => generate(Some(&old))?,
     };
-    if admin.previous(side).iter().chain([&old]).any(|it| it.is_trusted(new.added_to(b"").as_bytes())) {
+    if admin.previous(port).iter().chain([&old]).any(|it| it.is_trusted(new.added_to(b"").as_bytes())) {
         let reason = "old certificates would be valid for the new authority. It needs a new key, and must not be above an old one";
         return Err(Error::NotRotated(reason.to_owned()));
     }
     // With shared keys, clients got only the authorities that the members trust.
-    let trusted = if side == "client" && !admin.has_shared_keys()? {
+    let trusted = if port == Port::Client && !admin.has_shared_keys()? {
         admin.trusted_by_clients()?
     } else {
-        admin.trusted(side)?
+        admin.trusted(port)?
     };
     let mut refusal = None;
     for Folder { holder, names, .. } in folders.iter().filter(|folder| !folder.is_client()) {
-        let issuer = issue::host_issuer(admin, &new, side, holder, names, LIFETIME_DEFAULT);
+        let issuer = issue::host_issuer(admin, &new, port, holder, names, LIFETIME_DEFAULT);
         let issuer = issuer.map_err(|error| Error::NotRotated(error.to_string()))?;
         refusal = refusal.or(issuer.check_trusted(&trusted).err());
     }
     match refusal {
         None => Ok(new),
         Some(error) if checks != Checks::Skipped => Err(Error::NotRotated(format!(
-            "{side}s would not trust the new authority ({error}). Add its root to their trusted authorities, and then \
+            "{port}s would not trust the new authority ({error}). Add its root to their trusted authorities, and then \
              use --force"
         ))),
         Some(_) => {
-            warn(Warning::NotTrusted(side.to_owned()));
+            warn(Warning::NotTrusted(port));
             // A cross-certificate that is not valid would lock the operator out.
             Ok(if new.has_predecessor() { generate(None)? } else { new })
         }
@@ -204,26 +205,26 @@ fn successor(
 }
 
 fn finish(admin: &Admin, warn: Warn<'_>) -> Result<()> {
-    SIDES.into_iter().try_for_each(|side| {
-        let (issuer, trusted) = finished(admin, side)?;
+    Port::BOTH.into_iter().try_for_each(|port| {
+        let (issuer, trusted) = finished(admin, port)?;
         if authority_ids(trusted.as_bytes()).len() > 1 {
-            warn(Warning::OtherAuthorities(trusted_file(&admin.path, side)));
+            warn(Warning::OtherAuthorities(trusted_file(&admin.path, port)));
         }
-        write_authority(&admin.path, side, &issuer, &trusted)
+        write_authority(&admin.path, port, &issuer, &trusted)
     })
 }
 
 /// The issuer and the trusted authorities after the last step.
-fn finished(admin: &Admin, side: &str) -> Result<(Issuer, String)> {
-    let mut issuer = admin.issuer(side)?;
-    let trusted = issuer.retire(&admin.retiring(side)?, admin.trusted(side)?.as_bytes());
+fn finished(admin: &Admin, port: Port) -> Result<(Issuer, String)> {
+    let mut issuer = admin.issuer(port)?;
+    let trusted = issuer.retire(&admin.retiring(port)?, admin.trusted(port)?.as_bytes());
     Ok((issuer, trusted))
 }
 
 /// The users that still use a certificate which the last step ends. That step renews the operator's own.
 fn old_clients(admin: &Admin, survey: &[MemberSurvey]) -> Result<Vec<String>> {
     let [before, after] =
-        [admin.trusted("client")?, finished(admin, "client")?.1].map(|it| authority_ids(it.as_bytes()));
+        [admin.trusted(Port::Client)?, finished(admin, Port::Client)?.1].map(|it| authority_ids(it.as_bytes()));
     let own = pair(&admin.path).read().map(|(_, info)| info.serial).unwrap_or_default();
     let is_ended = |it: &&ClientCertificate| {
         before.contains(&it.anchor)
@@ -249,7 +250,7 @@ async fn check_members(admin: &Admin, warn: Warn<'_>) -> Result<Vec<MemberSurvey
     for url in new.iter().flat_map(|member| &member.peer_urls) {
         warn(Warning::NotStarted(url.clone()));
     }
-    let (authority, trusted) = (admin.issuer("client")?, admin.path.join("new-ca.pem"));
+    let (authority, trusted) = (admin.issuer(Port::Client)?, admin.path.join("new-ca.pem"));
     files::write(&trusted, &authority.added_to(b""), files::PUBLIC)?;
     let checked = join_all(started.into_iter().map(|member| check_member(admin, member, &authority, &trusted))).await;
     fs::remove_file(&trusted).map_err(files::failed("remove", &trusted))?;
@@ -272,7 +273,7 @@ async fn check_member(
     let client =
         running::client(admin, update::client_urls(member), trusted.to_owned()).map_err(|error| problem(&error))?;
 
-    let is_peer_new = admin.issuer("peer").is_ok_and(|it| it.has_predecessor());
+    let is_peer_new = admin.issuer(Port::Peer).is_ok_and(|it| it.has_predecessor());
 
     let mut reason = "";
     for _ in 0..CHECKS_MAX {

@@ -13,6 +13,7 @@ use tls::{HandshakeError, Holder, HolderKind, Ledger, Pair};
 use crate::admin::{Admin, pair, trusted_file};
 use crate::error::{Error, Result, Warn, Warning, troubles};
 use crate::issue;
+use crate::port::Port;
 
 /// The time limit of each request.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -177,7 +178,7 @@ pub fn client(admin: &Admin, endpoints: Vec<String>, authorities: PathBuf) -> Re
 
 fn root_client(admin: &Admin) -> Result<Client> {
     issue::renew_operator(admin)?;
-    client(admin, admin.endpoints()?, trusted_file(&admin.path, "client"))
+    client(admin, admin.endpoints()?, trusted_file(&admin.path, Port::Client))
 }
 
 /// Whether no trusted authority has signed the certificate of the endpoint.

@@ -12,7 +12,7 @@ use crate::gather::{POLL, Rollout};
 use crate::health::Health;
 use crate::plan::{Change, Plan};
 use crate::situation::{Host, Presence, Role, Wanted};
-use crate::wire::{Installation, Installed, Pulse, Request, UnitState};
+use crate::wire::{Installation, Installed, Request, UnitState, UnitStatus};
 use crate::{Report, files, wanted};
 
 /// A member must be healthy for this long, so that clients have connected to it again before the next one stops.
@@ -175,7 +175,7 @@ impl Run<'_, '_> {
 
         for &number in stopped {
             if self.host(number).has_process() {
-                self.call::<Pulse>(number, Request::Restart)?;
+                self.call::<UnitStatus>(number, Request::Restart)?;
             }
         }
         Err(Error::Failed(format!(
@@ -240,8 +240,8 @@ impl Run<'_, '_> {
 
         let mut started = Vec::new();
         for change in changes {
-            let request = if change.needs_start { Request::Restart } else { Request::Pulse };
-            started.push((change, self.call::<Pulse>(change.host, request)?));
+            let request = if change.needs_start { Request::Restart } else { Request::UnitStatus };
+            started.push((change, self.call::<UnitStatus>(change.host, request)?));
         }
         // The other hosts may not have been installed yet.
         let needs_quorum = !self.rollout.situation.is_local;
@@ -270,8 +270,8 @@ impl Run<'_, '_> {
             self.await_safe_restart(&change)?;
 
             self.progress(change.host, "restarting");
-            let pulse = self.call(change.host, Request::Restart)?;
-            if let Some(absence) = self.await_return(&[(&change, pulse)], true)? {
+            let unit_status = self.call(change.host, Request::Restart)?;
+            if let Some(absence) = self.await_return(&[(&change, unit_status)], true)? {
                 return Err(self.give_up(std::slice::from_ref(&change), absence));
             }
             self.call::<()>(change.host, Request::Commit)?;
@@ -288,7 +288,7 @@ impl Run<'_, '_> {
 
     /// Waits until the quorum does not depend on a member.
     fn await_safe_restart(&mut self, change: &Change) -> Result<()> {
-        if !self.call::<Pulse>(change.host, Request::Pulse)?.state.has_process() {
+        if !self.call::<UnitStatus>(change.host, Request::UnitStatus)?.state.has_process() {
             return Ok(());
         }
 
@@ -312,7 +312,7 @@ impl Run<'_, '_> {
     }
 
     /// Waits until these processes have been healthy members for [`SETTLING`].
-    fn await_return(&mut self, started: &[(&Change, Pulse)], needs_quorum: bool) -> Result<Option<Absence>> {
+    fn await_return(&mut self, started: &[(&Change, UnitStatus)], needs_quorum: bool) -> Result<Option<Absence>> {
         (self.rollout.options.progress)("waiting for the members");
         let deadline = Instant::now() + self.wait;
         let mut since = None;
@@ -320,11 +320,11 @@ impl Run<'_, '_> {
             let health = self.health().unwrap_or_default();
             let mut pending = None;
             for (change, first) in started {
-                let pulse: Pulse = self.call(change.host, Request::Pulse)?;
-                if !pulse.state.has_process() || pulse.invocation != first.invocation {
+                let unit_status: UnitStatus = self.call(change.host, Request::UnitStatus)?;
+                if !unit_status.state.has_process() || unit_status.invocation != first.invocation {
                     return Ok(Some(Absence { host: change.host, reason: "has exited".to_owned() }));
                 }
-                let lack = self.lack(change, &pulse, &health).filter(|_| needs_quorum);
+                let lack = self.lack(change, &unit_status, &health).filter(|_| needs_quorum);
                 pending = pending.or(lack.map(|lack| (change.host, lack)));
             }
 
@@ -345,16 +345,16 @@ impl Run<'_, '_> {
     }
 
     /// What a member that runs still lacks.
-    fn lack(&self, change: &Change, pulse: &Pulse, health: &Health) -> Option<&'static str> {
+    fn lack(&self, change: &Change, unit_status: &UnitStatus, health: &Health) -> Option<&'static str> {
         let member = health.at(&change.peer_url).filter(|member| health.is_up(member));
         let is_promoted = self.wanted(change.host).is_promoted();
         // A host cannot connect to every address that it may advertise.
-        let was_listening = self.host(change.host).facts().is_some_and(|facts| facts.pulse.is_listening);
+        let was_listening = self.host(change.host).facts().is_some_and(|facts| facts.unit_status.is_listening);
 
         match member {
-            _ if pulse.state != UnitState::Ready => Some("has not joined a quorum"),
+            _ if unit_status.state != UnitState::Ready => Some("has not joined a quorum"),
             None => Some("does not follow the leader"),
-            Some(_) if was_listening && !pulse.is_listening => Some("accepts no connection at its client URL"),
+            Some(_) if was_listening && !unit_status.is_listening => Some("accepts no connection at its client URL"),
             Some(member) if member.is_learner && is_promoted => Some("has no vote yet"),
             Some(_) => None,
         }

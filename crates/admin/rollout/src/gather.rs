@@ -274,7 +274,7 @@ impl<'a> Rollout<'a> {
         let is_listening = |host: &Host| {
             host.found
                 .as_ref()
-                .is_ok_and(|it| it.checked.errors.is_empty() && it.facts.pulse.state != UnitState::Failing)
+                .is_ok_and(|it| it.checked.errors.is_empty() && it.facts.unit_status.state != UnitState::Failing)
         };
 
         let others = self.situation.members().filter(|(other, host, _)| *other != number && is_listening(host));

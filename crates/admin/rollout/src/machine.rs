@@ -85,7 +85,7 @@ impl Machine {
                 self.location = facts.member.as_ref().map(|member| member.location.clone());
                 json(Ok(facts))
             }
-            Request::Pulse => json(facts::pulse(self.location.as_deref())),
+            Request::UnitStatus => json(facts::unit_status(self.location.as_deref())),
             Request::Survey => json(survey::ask(self.member()?)),
             Request::OfferSelf { digest } => {
                 self.offered = program::Offered::own(&digest)?;

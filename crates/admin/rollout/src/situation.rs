@@ -130,7 +130,7 @@ impl Host {
     }
 
     pub fn has_process(&self) -> bool {
-        self.facts().is_some_and(|facts| facts.pulse.state.has_process())
+        self.facts().is_some_and(|facts| facts.unit_status.state.has_process())
     }
 
     pub fn is_in(&self, list: &[String]) -> bool {

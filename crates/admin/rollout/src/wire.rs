@@ -29,8 +29,8 @@ pub enum Request {
     Lock,
     /// [`Facts`]. The member is at `location` unless the unit names another folder. `names` are files to read.
     Facts { location: PathBuf, names: BTreeSet<String> },
-    /// [`Pulse`]
-    Pulse,
+    /// [`UnitStatus`]
+    UnitStatus,
     /// The members as the installed one sees them: an encoded `SurveyResponse`.
     Survey,
     /// `Option<Offer>`: offers the answering program for installation, if it has this digest.
@@ -57,7 +57,7 @@ pub enum Request {
     PutData { location: PathBuf, path: PathBuf, bytes: Option<u64> },
     /// Writes files, and keeps the old ones until `Commit` or `Revert`.
     Install(Installation),
-    /// [`Pulse`]: enables the unit, and starts or restarts it.
+    /// [`UnitStatus`]: enables the unit, and starts or restarts it.
     Restart,
     /// Ends an installation.
     Commit,
@@ -95,7 +95,7 @@ pub struct Installation {
 pub struct Facts {
     /// In seconds since 1970.
     pub time: f64,
-    pub pulse: Pulse,
+    pub unit_status: UnitStatus,
     pub is_enabled: bool,
     /// Whether the unit runs the program of Quorate's Debian package.
     pub is_packaged: bool,
@@ -109,7 +109,7 @@ pub struct Facts {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pulse {
+pub struct UnitStatus {
     pub state: UnitState,
     /// It changes with each start.
     pub invocation: String,

@@ -54,7 +54,7 @@ pub fn all(
     };
 
     // The ports of a member that runs, or is about to, become free at its restart.
-    let is_stopped = Unit::read()?.pulse().state == crate::wire::UnitState::Stopped;
+    let is_stopped = Unit::read()?.status().state == crate::wire::UnitState::Stopped;
     let current = installed.filter(|_| !is_stopped).and_then(facts::installed_config);
     let is_held = |url: &&Url| {
         current.iter().flat_map(listen_urls).any(|old| old.port() == url.port() && old.host() == url.host())

@@ -16,7 +16,7 @@ use super::systemd::Unit;
 use super::{account, program, record};
 use crate::error::Result;
 use crate::files::{self, Files, LEDGER, PEER_AUTHORITIES, SETTINGS, UNIT, VARIABLES};
-use crate::wire::{Data, Facts, Installed, Pulse, Record};
+use crate::wire::{Data, Facts, Installed, Record, UnitStatus};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -51,7 +51,7 @@ pub fn gather(location: &Path, names: &BTreeSet<String>) -> Result<Facts> {
 
     let program_path = unit.program();
     Ok(Facts {
-        pulse: pulse(member.as_ref().map(|member| &*member.location))?,
+        unit_status: unit_status(member.as_ref().map(|member| &*member.location))?,
         is_enabled: unit.is_enabled(),
         is_packaged: program_path == Path::new("/usr/bin/etcd") && program::has_package(),
         program: program_path.exists().then(|| program::examine(&program_path)).transpose()?,
@@ -97,11 +97,11 @@ fn installed(location: PathBuf, names: &BTreeSet<String>, record: &Record) -> Re
     })
 }
 
-pub fn pulse(location: Option<&Path>) -> Result<Pulse> {
-    let pulse = Unit::read()?.pulse();
-    let config = location.filter(|_| pulse.state.has_process()).and_then(installed_config);
+pub fn unit_status(location: Option<&Path>) -> Result<UnitStatus> {
+    let unit_status = Unit::read()?.status();
+    let config = location.filter(|_| unit_status.state.has_process()).and_then(installed_config);
     let mut urls = config.iter().flat_map(|config| &config.advertise_client_urls);
-    Ok(Pulse { is_listening: urls.any(|url| reach(&url.to_string()).is_ok()), ..pulse })
+    Ok(UnitStatus { is_listening: urls.any(|url| reach(&url.to_string()).is_ok()), ..unit_status })
 }
 
 /// Opens a TCP connection to a URL.

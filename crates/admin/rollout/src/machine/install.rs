@@ -66,7 +66,7 @@ pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<
     }
 
     // A member that begins together with others must not start at a boot before they have their files.
-    if Unit::read()?.pulse().state.has_process() { systemd::enable() } else { Ok(()) }
+    if Unit::read()?.status().state.has_process() { systemd::enable() } else { Ok(()) }
 }
 
 fn install_data(location: &Path) -> Result<()> {

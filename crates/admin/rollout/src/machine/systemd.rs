@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::work::run;
 use crate::error::{Error, Result};
-use crate::wire::{Pulse, UnitState};
+use crate::wire::{UnitState, UnitStatus};
 
 const NAME: &str = "etcd.service";
 /// systemd kills a member that has not stopped after 90 seconds.
@@ -37,14 +37,14 @@ impl Unit {
         self.0.get(name).map_or("", String::as_str)
     }
 
-    pub fn pulse(&self) -> Pulse {
+    pub fn status(&self) -> UnitStatus {
         let state = match (self.get("ActiveState"), self.get("SubState")) {
             ("active" | "reloading", _) => UnitState::Ready,
             ("activating", sub) if sub.starts_with("auto-restart") => UnitState::Failing,
             ("activating" | "deactivating", _) => UnitState::Starting,
             _ => UnitState::Stopped,
         };
-        Pulse { state, invocation: self.get("InvocationID").to_owned(), is_listening: false }
+        UnitStatus { state, invocation: self.get("InvocationID").to_owned(), is_listening: false }
     }
 
     pub fn is_enabled(&self) -> bool {
@@ -88,8 +88,8 @@ pub fn pause() -> Result<()> {
 }
 
 /// Returns when the new process exists. One job of systemd does both halves, so an interruption leaves no member down.
-pub fn restart() -> Result<Pulse> {
-    let before = Unit::read()?.pulse().invocation;
+pub fn restart() -> Result<UnitStatus> {
+    let before = Unit::read()?.status().invocation;
     enable()?;
     // This fails for a unit that has never run.
     let _ = systemctl(&["reset-failed", NAME]);
@@ -97,9 +97,9 @@ pub fn restart() -> Result<Pulse> {
 
     let deadline = Instant::now() + RESTART_TIMEOUT;
     while Instant::now() < deadline {
-        let pulse = Unit::read()?.pulse();
-        if !pulse.invocation.is_empty() && pulse.invocation != before {
-            return Ok(pulse);
+        let unit_status = Unit::read()?.status();
+        if !unit_status.invocation.is_empty() && unit_status.invocation != before {
+            return Ok(unit_status);
         }
         std::thread::sleep(POLL);
     }
@@ -110,7 +110,7 @@ pub fn restart() -> Result<Pulse> {
 pub fn last_error() -> Result<String> {
     // The journal may not have the last lines yet.
     let _ = run(Command::new("journalctl").arg("--sync"));
-    let invocation = format!("_SYSTEMD_INVOCATION_ID={}", Unit::read()?.pulse().invocation);
+    let invocation = format!("_SYSTEMD_INVOCATION_ID={}", Unit::read()?.status().invocation);
     let last = |filters: [&str; 2]| {
         let lines = run(Command::new("journalctl").args(["--quiet", "--output=cat", "--lines=200"]).args(filters));
         lines.ok()?.lines().rev().find_map(complaint)

@@ -94,8 +94,8 @@ impl Change {
         let programs = facts.running.as_ref().zip(facts.program.as_ref());
         let is_replaced = programs.map_or(was_upgraded, |(running, installed)| *running != installed.digest);
 
-        change.is_running = facts.pulse.state.has_process();
-        change.was_ready = facts.pulse.state == UnitState::Ready;
+        change.is_running = facts.unit_status.state.has_process();
+        change.was_ready = facts.unit_status.state == UnitState::Ready;
         change.needs_start = !change.is_running || !change.effects.is_empty() || has_program || has_data || is_replaced;
         change.is_unfinished = record.is_some_and(|record| record.unfinished.is_some());
         change.needs_record = !facts.is_enabled || record.is_none_or(|record| record.files != wanted.files);

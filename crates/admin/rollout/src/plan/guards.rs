@@ -37,7 +37,7 @@ pub fn check(situation: &Situation, change: &Change, wanted: &Wanted, found: &Fo
 fn occupation(situation: &Situation, host: &Host, found: &Found) -> Option<String> {
     match situation.presence(host) {
         Presence::Vacant
-            if found.facts.pulse.state != UnitState::Stopped && found.facts.record.unfinished.is_none() =>
+            if found.facts.unit_status.state != UnitState::Stopped && found.facts.record.unfinished.is_none() =>
         {
             Some(
                 "runs the unit etcd with settings that are not from such a folder. If nobody needs that member, run \

@@ -100,7 +100,7 @@ fn occupied(situation: &Situation, number: usize, found: &Found, plan: &mut Plan
 
 /// A member that has been ready and cannot be asked may be serving.
 fn has_quorum(found: &Found) -> bool {
-    found.foreign.as_ref().map_or(found.facts.pulse.state == UnitState::Ready, Health::has_quorum)
+    found.foreign.as_ref().map_or(found.facts.unit_status.state == UnitState::Ready, Health::has_quorum)
 }
 
 /// Why the member of another cluster must not be stopped.

@@ -11,7 +11,7 @@ use super::{Change, Plan};
 use crate::files::{Files, SETTINGS};
 use crate::health::Health;
 use crate::situation::{Found, Host, Role, Situation, Unlinked, Wanted};
-use crate::wire::{Data, Facts, Installed, Offer, Program, Pulse, Record, Unfinished, UnitState};
+use crate::wire::{Data, Facts, Installed, Offer, Program, Record, Unfinished, UnitState, UnitStatus};
 
 /// A change, and a text that the plan then has.
 type Case<T> = (fn(&mut T), &'static str);
@@ -47,7 +47,7 @@ fn host(number: u64) -> Host {
         ..Record::default()
     };
     let facts = Facts {
-        pulse: Pulse { state: UnitState::Ready, ..Pulse::default() },
+        unit_status: UnitStatus { state: UnitState::Ready, ..UnitStatus::default() },
         is_enabled: true,
         program: Some(program("a")),
         running: Some("a".to_owned()),
@@ -94,7 +94,7 @@ fn cluster(size: u64) -> Situation {
 }
 
 /// Folders from `init`, and empty hosts.
-fn unbegun() -> Situation {
+fn before_first_start() -> Situation {
     let mut situation = Situation { health: None, ..cluster(3) };
     for number in 1..=3 {
         situation.found(number).facts = Facts::default();
@@ -227,7 +227,7 @@ fn a_member_that_is_slow_keeps_the_quorum_but_is_no_spare() {
 #[test]
 fn a_stopped_member_starts_before_the_others_restart() {
     let mut situation = Situation { health: health(3, &[1, 2]), ..cluster(3).with("a: 1") };
-    situation.found(3).facts.pulse.state = UnitState::Stopped;
+    situation.found(3).facts.unit_status.state = UnitState::Stopped;
     assert_eq!(numbers(&situation.plan().in_turn), [3, 2, 1]);
 }
 
@@ -261,7 +261,7 @@ fn members_that_run_and_cannot_be_asked_are_not_restarted() {
 
 #[test]
 fn a_first_start_needs_all_hosts_and_what_they_check() {
-    assert_eq!(numbers(&unbegun().plan().together), [1, 2, 3]);
+    assert_eq!(numbers(&before_first_start().plan().together), [1, 2, 3]);
 
     let spoilers: [Case<Situation>; 7] = [
         (|it| it.switch_off(2), "begins only with all its members"),
@@ -269,11 +269,11 @@ fn a_first_start_needs_all_hosts_and_what_they_check() {
         (|it| it.found(2).checked.space_error = Some("full".to_owned()), "full"),
         (|it| it.found(2).checked.archive_error = Some("no mount".to_owned()), "no mount"),
         (|it| it.found(2).unreached = vec!["10.0.0.1:2380".to_owned()], "Open that port"),
-        (|it| it.found(2).facts.pulse.state = UnitState::Ready, "not from such a folder"),
+        (|it| it.found(2).facts.unit_status.state = UnitState::Ready, "not from such a folder"),
         (|it| it.found(2).facts.program = Some(Program::default()), "that is not Quorate"),
     ];
     for (spoil, text) in spoilers {
-        let mut situation = unbegun();
+        let mut situation = before_first_start();
         spoil(&mut situation);
         situation.assert_refused(text);
     }
@@ -290,13 +290,13 @@ fn a_local_archive_is_refused_only_where_it_is_chosen() {
     };
 
     for (ids, is_mounted) in [([1, 2, 3], false), ([1, 2, 3], true), ([1, 0, 0], true), ([1, 1, 1], false)] {
-        with(unbegun(), ids, is_mounted).assert_refused("own disk");
+        with(before_first_start(), ids, is_mounted).assert_refused("own disk");
         with(cluster(3).with("archive-location: /b"), ids, is_mounted).assert_refused("own disk");
         for situation in [cluster(3).with("a: 1"), restored(&[])] {
             assert!(with(situation, ids, is_mounted).plan().notes.iter().any(|note| note.contains("own disk")));
         }
     }
-    assert_eq!(with(unbegun(), [1, 1, 1], true).plan().notes, [""; 0]);
+    assert_eq!(with(before_first_start(), [1, 1, 1], true).plan().notes, [""; 0]);
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn a_new_archive_needs_a_decision_about_its_encryption() {
 #[test]
 fn a_cluster_that_has_served_never_begins_again() {
     // An early copy of the folders has the state new, and only a record is left.
-    let mut situation = unbegun();
+    let mut situation = before_first_start();
     situation.found(1).facts.record = host(1).facts().unwrap().record.clone();
     situation.assert_refused("its data is found on no host");
 

@@ -1,7 +1,7 @@
 //! All cases of a start, in one table. The first that applies decides.
 
 use super::decision::{Action, Decision, Mismatch, Refusal, RejoinCall};
-use super::flags::{Flags, InitialRestore};
+use super::flags::Flags;
 use super::local::{Files, LocalState, Stage, Unreadable};
 use super::plan::Plan;
 use super::situation::Situation;
@@ -150,7 +150,10 @@ fn old_etcd(it: &Situation<'_>) -> Option<Decision> {
 
 /// The list has grown before the cluster began. `rejoin/outgrown.rs` says why the longer one prevails.
 fn longer_list(it: &Situation<'_>) -> Option<Decision> {
-    let initial = it.changed_list().filter(|_| it.flags.auto_rejoin && it.flags.is_strict)?;
+    if !it.flags.auto_rejoin || !it.flags.is_strict {
+        return None;
+    }
+    let initial = it.changed_list()?;
 
     let is_outgrown = rejoin::is_outgrown(it.local.roster()?, &initial.members);
     (is_outgrown && it.local.logs.as_ref()?.is_bootstrap).then(|| Action::AbandonBootstrap.into())
@@ -158,7 +161,10 @@ fn longer_list(it: &Situation<'_>) -> Option<Decision> {
 
 /// An operator has added this member, and its flags describe the cluster.
 fn join(it: &Situation<'_>) -> Option<Decision> {
-    let plan = it.join.as_ref()?.as_ref().ok().filter(|_| it.survey.earlier.is_none())?;
+    if it.survey.earlier.is_some() {
+        return None;
+    }
+    let plan = it.join.as_ref()?.as_ref().ok()?;
 
     // A successor may have been replaced in turn, which only the leader knows for sure.
     let needs_leader = it.flags.auto_rejoin && rejoin::is_successor(plan.identity.member_id);
@@ -181,7 +187,10 @@ fn earlier_run(it: &Situation<'_>) -> Option<Decision> {
 
 /// The flags of a joining member do not describe the cluster, and no other id can be expected.
 fn wrong_join(it: &Situation<'_>) -> Option<Decision> {
-    let refusal = it.join.as_ref()?.as_ref().err().filter(|_| it.survey.earlier.is_none())?;
+    if it.survey.earlier.is_some() {
+        return None;
+    }
+    let refusal = it.join.as_ref()?.as_ref().err()?;
 
     let may_get_id = match refusal {
         Refusal::Join(Mismatch::Learners(_)) => false,
@@ -225,7 +234,11 @@ fn ahead(it: &Situation<'_>) -> Option<Decision> {
 
 /// The member has forgotten its votes, and may not ask for a new id (`docs/decisions/006-lost-data.md`).
 fn data_lost(it: &Situation<'_>) -> Option<Decision> {
-    let (member, peer) = it.displaced().filter(|_| !it.flags.auto_rejoin)?.earlier_run()?;
+    if it.flags.auto_rejoin {
+        return None;
+    }
+
+    let (member, peer) = it.displaced()?.earlier_run()?;
     Some(Refusal::DataLost { member: member.clone(), url: peer.url.clone() }.into())
 }
 
@@ -274,7 +287,7 @@ fn no_id(it: &Situation<'_>) -> Option<Decision> {
 /// The member should restore a backup, but it or a peer has made a first start that the restored cluster cannot
 /// replace.
 fn impossible_restore(it: &Situation<'_>) -> Option<Decision> {
-    let initial = it.unbegun().filter(|_| it.flags.initial_restore == Some(InitialRestore::ByThisMember))?;
+    let initial = it.pending_restore()?;
 
     let longer = it.survey.peers.iter().find(|peer| peer.members.len() > initial.members.len());
     match longer {
@@ -285,7 +298,7 @@ fn impossible_restore(it: &Situation<'_>) -> Option<Decision> {
 
 /// A backup would take the place of a cluster whose only survivor is down.
 fn unheard_peer(it: &Situation<'_>) -> Option<Decision> {
-    let initial = it.unbegun().filter(|_| it.flags.initial_restore == Some(InitialRestore::ByThisMember))?;
+    let initial = it.pending_restore()?;
 
     // A peer that has not loaded its members yet looks blank too.
     let doubtful = it.survey.of_cluster(initial.id).find(|peer| peer.members.is_empty() || !peer.is_blank());
@@ -298,7 +311,7 @@ fn unheard_peer(it: &Situation<'_>) -> Option<Decision> {
 
 /// The first member restores as a cluster of one, and then adds the others as learners.
 fn initial_restore(it: &Situation<'_>) -> Option<Decision> {
-    let initial = it.unbegun().filter(|_| it.flags.initial_restore == Some(InitialRestore::ByThisMember))?;
+    let initial = it.pending_restore()?;
 
     let learners = initial.members.len() - 1;
     Some(if it.flags.learners_max < learners {
@@ -311,7 +324,10 @@ fn initial_restore(it: &Situation<'_>) -> Option<Decision> {
 /// An initial member serves a cluster with the same token, so the list probably describes a new size of that one. The
 /// record makes the first start strict, so that a majority of new members does not begin a cluster of its own.
 fn earlier_size(it: &Situation<'_>) -> Option<Decision> {
-    let initial = it.unbegun().filter(|_| it.local.has_run.is_none())?;
+    if it.local.has_run.is_some() {
+        return None;
+    }
+    let initial = it.pending_cluster()?;
 
     let mut strangers = it.survey.outside(initial.id);
     let has_earlier = strangers.any(|peer| peer.report().precedes_bootstrap(&peer.url, &it.flags.token));
@@ -321,7 +337,10 @@ fn earlier_size(it: &Situation<'_>) -> Option<Decision> {
 /// An initial member has data of a cluster with another token, in which this member has its place. The token may have
 /// changed by mistake, and the clients of that cluster would find an empty store.
 fn other_token(it: &Situation<'_>) -> Option<Decision> {
-    let initial = it.unbegun().filter(|_| !it.flags.begins_anew && it.flags.initial_restore.is_none())?;
+    if it.flags.begins_anew || it.flags.initial_restore.is_some() {
+        return None;
+    }
+    let initial = it.pending_cluster()?;
     let own_urls = &it.place.as_ref()?.claim.own_urls;
 
     let peer = it.survey.outside(initial.id).find(|peer| {
@@ -398,6 +417,6 @@ fn bootstrap(it: &Situation<'_>) -> Option<Decision> {
     let initial = it.founded()?;
     assert!(it.local.is_empty(), "a bootstrap replaces no logs");
 
-    let begins_at = it.unbegun().map(|_| 1);
+    let begins_at = it.pending_cluster().map(|_| 1);
     Some(Plan { begins_at, has_run: it.local.has_run, ..Plan::new(initial.identity(), initial.bootstrap()) }.into())
 }

@@ -1,7 +1,7 @@
 //! The inputs of the decision, and the facts that several of its cases share.
 
 use super::decision::Refusal;
-use super::flags::{Flags, InitialCluster};
+use super::flags::{Flags, InitialCluster, InitialRestore};
 use super::join;
 use super::local::{Files, LocalState};
 use super::place::Place;
@@ -56,8 +56,16 @@ impl<'a> Situation<'a> {
     }
 
     /// The same, unless a peer shows that the cluster has begun.
-    pub fn unbegun(&self) -> Option<&'a InitialCluster> {
+    pub fn pending_cluster(&self) -> Option<&'a InitialCluster> {
         self.founded().filter(|initial| !self.survey.has_begun(initial.id))
+    }
+
+    /// The same, if this member is to restore it from an archive.
+    pub fn pending_restore(&self) -> Option<&'a InitialCluster> {
+        if self.flags.initial_restore != Some(InitialRestore::ByThisMember) {
+            return None;
+        }
+        self.pending_cluster()
     }
 
     /// The initial cluster, if the files have a first start that was made with another one, and no member has data.

@@ -238,7 +238,8 @@ impl Evidence {
         let Some(identity) = identity else {
             return beyond_repair(Loss { what: "the member's id is lost", can_force: false });
         };
-        let Some(start) = self.start().filter(|_| self.has_committed_entries()) else {
+        let start = if self.has_committed_entries() { self.start() } else { None };
+        let Some(start) = start else {
             // A roster from before the base of the log can lack members.
             let (index_min, is_alone) = (self.image_index_min(), is_sole && self.store.applied.0 >= self.log.base);
             // Only the sole member of a cluster records its stop, so with that record there is no peer to ask.
@@ -297,7 +298,7 @@ impl Evidence {
         let has_damage = self.has_damage;
         let is_torn = kind == Kind::WalWithoutEnd || is_safe && !is_sole && !self.log.has_vote;
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
-        if let Some(log) = log.as_mut().filter(|_| !is_safe) {
+        if !is_safe && let Some(log) = &mut log {
             // The new log must never be opened as a member of the old cluster, not even after a crash.
             let roster = prefix.as_ref().map(|prefix| prefix.roster.clone()).unwrap_or_default();
             force_new::remove_others(log, start.0, &roster, &settings)?;
@@ -369,9 +370,13 @@ impl Evidence {
 
     /// The position from which the store can be rebuilt: that of its prefix, of an image, or of the empty store.
     fn start(&self) -> Option<(Index, Term)> {
+        if self.doubt.is_some() {
+            return None;
+        }
+
         let base = (self.image.is_some() || self.log.base == Index(0))
             .then_some((self.log.base, self.log.base_term.unwrap_or(Term(0))));
-        self.prefix().map(|prefix| prefix.applied).or(base).filter(|_| self.doubt.is_none())
+        self.prefix().map(|prefix| prefix.applied).or(base)
     }
 
     fn store_damage(&self) -> Option<String> {
