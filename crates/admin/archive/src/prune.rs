@@ -109,8 +109,13 @@ impl Plan {
         }
 
         let limit = |timeline: &Timeline| {
-            let (id, is_removed) = (&timeline.id, expiry.0.get(&timeline.id) == Some(&Expired::All));
-            let period = after[id].period().filter(|_| after[id] < before[id] && !is_removed)?;
+            let id = &timeline.id;
+            let is_removed = expiry.0.get(id) == Some(&Expired::All);
+            if is_removed || after[id] >= before[id] {
+                return None;
+            }
+
+            let period = after[id].period()?;
             Some(Name::of(id, Label::Limit(Limit { until: timeline.active(), period }), false, b""))
         };
         let is_chosen = |timeline: &&Timeline| heads.iter().any(|head| head.includes(timeline));

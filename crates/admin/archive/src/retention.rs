@@ -110,7 +110,7 @@ impl Observer<'_> {
 
         let mut earlier =
             catalog.heads_beside(self.id).into_iter().filter(|it| own.passes(it) && self.has_ended(record, it));
-        earlier.rfind(is_longer).filter(|_| !self.is_ambiguous)
+        if self.is_ambiguous { None } else { earlier.rfind(is_longer) }
     }
 
     /// An old history of this cluster that never expires, because it has no recorded period.

@@ -15,10 +15,12 @@ use api::Protocols;
 use config::{Config, Discovery, InitialCluster};
 use disk::OsDisk;
 use futures_util::future::{FusedFuture, FutureExt};
+use locks::Mutex;
 use net::{Edge, TlsAcceptor, drain};
 use node::events::{Event, Kind};
 use node::{Handle, OnHalt, Running, tasks};
 use os::threads::{self, guarded};
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -77,12 +79,7 @@ async fn run_member(
     host.begin(config);
     boot::tuning::divide_memory(config);
 
-    // Check the data directory first, because certificates may be generated in it.
-    unless_damaged(boot::check_directory(config))?;
-    if config.auto_rejoin {
-        // A copy of the configuration on another machine must fail before it can replace the original.
-        bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
-    }
+    check_place(config).await?;
 
     let had_directory = config.data_dir.exists();
     let audit = open_audit_log(config)?;
@@ -98,15 +95,9 @@ async fn run_member(
     let secure = &*held.secure.insert(secure);
     let surveyor = boot::Surveyor { config, dialer: &secure.dialer };
 
-    let opening = Box::pin(opening::open(surveyor, &**host, discovered.as_ref()));
-    let opened = tokio::select! {
-        biased;
-        _ = requested(request) => Ok(None),
-        opened = boot::audited(audit.clone(), opening) => opened.map(Some),
-    };
-    if !matches!(opened, Ok(Some(_))) && !had_directory && !config.data_dir.join("member").exists() {
-        // Generated certificates must not stay. The reason for the refusal matters more than an error here.
-        let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
+    let opened = open_data(surveyor, &**host, discovered.as_ref(), audit.clone(), request).await;
+    if !matches!(opened, Ok(Some(_))) && !had_directory {
+        remove_unused_directory(config);
     }
     let Some((listeners, booted)) = opened? else { return Ok(()) };
 
@@ -132,17 +123,7 @@ async fn run_member(
     settings.shows_process = host.shows_process();
     settings.enable_pprof &= host.shows_process();
 
-    if let Some((file, offset)) = &opened.torn_tail {
-        tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
-    }
-    let store::Stats { torn_bytes, is_index_discarded, .. } = opened.store.stats();
-    if torn_bytes > 0 && opened.lost_store_end.is_none() {
-        tracing::warn!(torn_bytes, "the end of the revision log was torn by a crash; its entries are applied again");
-    }
-    if is_index_discarded {
-        tracing::warn!("the index file was damaged or outdated; all segments were read instead, and no data is lost");
-    }
-
+    warn_of_recovery(&opened);
     host.opened();
     lifecycle_log::starting(config, host.commit(), &settings, is_initialized, discovered.as_ref());
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);
@@ -167,11 +148,7 @@ async fn run_member(
         boot::log_ignored_flags(config, handle.settings().member_id, handle.view().roster());
     }
 
-    for bound in peer_listeners {
-        tracing::info!(address = bound.address, "serving peer traffic");
-        let secured = secure.peers.clone().filter(|_| bound.is_secure);
-        running.links.spawn(guarded(handle.peers().clone().serve(bound.listener, secured)));
-    }
+    serve_peers(&running, peer_listeners, secure);
     lifecycle_log::client_tls(config);
     for url in url::to_strings(&config.listen_metrics_urls) {
         tracing::info!(address = url, "serving metrics");
@@ -182,17 +159,7 @@ async fn run_member(
     }
     lifecycle_log::serving(config, &handle);
 
-    spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
-    spawn(tasks::report_awaited(handle.clone()));
-    spawn(tasks::maintain_version(handle.clone()));
-    host.start_upkeep(config, &running, &disk);
-    spawn(api::serve_inspection(handle.clone()));
-    spawn(expiry::watch(secure.clone(), issued));
-    if secure.clients.is_some() || secure.metrics.is_some() {
-        spawn(api::watch_client_certificates(handle.clone()));
-    }
-    Records::of(config).into_iter().for_each(|records| spawn(records.keep(secure.register.clone())));
-    spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
+    start_tasks(config, &**host, &running, &disk, secure, issued);
 
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.
     let skips_timeout = is_first_start || handle.view().voters().len() == 1;
@@ -227,14 +194,7 @@ async fn run_member(
         Stop::Gracefully
     };
     let serving = async {
-        initial_restore::complete(config, &handle, async || host.record_restore(config).await).await;
-        if let Err(reason) = boot::v2_keys::complete_first_start(config, &handle, &disk).await {
-            return reason;
-        }
-        if let Err(reason) = boot::check_join(surveyor, &handle).await {
-            return reason;
-        }
-        if is_restored && let Err(reason) = boot::use_restore(config, &handle, &disk).await {
+        if let Err(reason) = complete_start(surveyor, &**host, &handle, &disk, is_restored).await {
             return reason;
         }
         serve_clients(config, &disk, &edge, &running, clients, &stopped, ready).await
@@ -256,17 +216,122 @@ async fn run_member(
 
     lifecycle_log::closing(config, "closing etcd server");
     handle.events().add(Event::new(Kind::Stopped));
-    if let Some(Archiver { stop, task }) = archiver {
-        if how == Stop::Gracefully && stop.send(()).is_ok() {
-            drop(task.await);
-        } else {
-            task.abort();
-        }
+    if let Some(archiver) = archiver {
+        stop_archiver(archiver, how).await;
     }
     drop((handle, stopped));
     shut_down(how, running, edge, stop, state).await;
     audit.iter().for_each(audit::Log::flush);
     Ok(())
+}
+
+/// The checks that must precede every change of a file or of the cluster.
+async fn check_place(config: &Config) -> Result<(), StartError> {
+    // Check the data directory first, because certificates may be generated in it.
+    unless_damaged(boot::check_directory(config))?;
+    if config.auto_rejoin {
+        // A copy of the configuration on another machine must fail before it can replace the original.
+        bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
+    }
+    Ok(())
+}
+
+/// Binds the ports, and opens, repairs or creates the data. `None` if a stop was requested meanwhile.
+async fn open_data(
+    surveyor: boot::Surveyor<'_>,
+    host: &dyn Host,
+    discovered: Option<&InitialCluster>,
+    audit: Option<audit::Log>,
+    request: &watch::Receiver<Option<Stop>>,
+) -> Result<Option<(Listeners, Booted)>, StartError> {
+    let opening = Box::pin(opening::open(surveyor, host, discovered));
+    tokio::select! {
+        biased;
+        _ = requested(request) => Ok(None),
+        opened = boot::audited(audit, opening) => opened.map(Some),
+    }
+}
+
+/// Removes the generated certificates from a directory that this start has created, unless it has got data.
+fn remove_unused_directory(config: &Config) {
+    if !config.data_dir.join("member").exists() {
+        // The reason for the refusal matters more than an error here.
+        let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
+    }
+}
+
+fn warn_of_recovery(opened: &member::boot::Opened) {
+    if let Some((file, offset)) = &opened.torn_tail {
+        tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
+    }
+
+    let store::Stats { torn_bytes, is_index_discarded, .. } = opened.store.stats();
+    if torn_bytes > 0 && opened.lost_store_end.is_none() {
+        tracing::warn!(torn_bytes, "the end of the revision log was torn by a crash; its entries are applied again");
+    }
+    if is_index_discarded {
+        tracing::warn!("the index file was damaged or outdated; all segments were read instead, and no data is lost");
+    }
+}
+
+fn serve_peers(running: &Running, listeners: Vec<Bound>, secure: &TlsContext) {
+    for bound in listeners {
+        tracing::info!(address = bound.address, "serving peer traffic");
+        let secured = if bound.is_secure { secure.peers.clone() } else { None };
+        running.links.spawn(guarded(running.handle.peers().clone().serve(bound.listener, secured)));
+    }
+}
+
+/// Starts the tasks that run as long as the member does. It renews the certificates in `issued` by itself.
+fn start_tasks(
+    config: &Config,
+    host: &dyn Host,
+    running: &Running,
+    disk: &OsDisk,
+    secure: &TlsContext,
+    issued: Arc<Mutex<Vec<PathBuf>>>,
+) {
+    let handle = &running.handle;
+    spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
+    spawn(tasks::report_awaited(handle.clone()));
+    spawn(tasks::maintain_version(handle.clone()));
+    host.start_upkeep(config, running, disk);
+    spawn(api::serve_inspection(handle.clone()));
+
+    spawn(expiry::watch(secure.clone(), issued));
+    if secure.clients.is_some() || secure.metrics.is_some() {
+        spawn(api::watch_client_certificates(handle.clone()));
+    }
+    Records::of(config).into_iter().for_each(|records| spawn(records.keep(secure.register.clone())));
+
+    spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
+}
+
+/// The parts of a start that need the running member. No client is served before they have succeeded.
+async fn complete_start(
+    surveyor: boot::Surveyor<'_>,
+    host: &dyn Host,
+    handle: &Handle,
+    disk: &OsDisk,
+    is_restored: bool,
+) -> Result<(), StartError> {
+    let config = surveyor.config;
+    initial_restore::complete(config, handle, async || host.record_restore(config).await).await;
+    boot::v2_keys::complete_first_start(config, handle, disk).await?;
+    boot::check_join(surveyor, handle).await?;
+    if is_restored {
+        boot::use_restore(config, handle, disk).await?;
+    }
+    Ok(())
+}
+
+/// In a graceful stop, the archiver first stores the last changes, for which the member must still serve it.
+async fn stop_archiver(Archiver { stop, task }: Archiver, how: Stop) {
+    if how == Stop::Gracefully && stop.send(()).is_ok() {
+        drop(task.await);
+    } else {
+        task.abort();
+    }
 }
 
 fn open_audit_log(config: &Config) -> Result<Option<audit::Log>, StartError> {
