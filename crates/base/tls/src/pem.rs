@@ -15,6 +15,10 @@ const NO_END: &str = "its END line is missing";
 /// joined file.
 pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unreadable>> {
     let file = syntax::text::decode_lossy(bytes);
+    if hides_a_block(bytes, &file) {
+        return vec![Err(Unreadable::new("it mixes encodings, or lacks a byte order mark; save all of it as UTF-8"))];
+    }
+
     let mut blocks = Vec::new();
     let mut open: Option<(&str, String)> = None;
 
@@ -37,12 +41,16 @@ pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unrea
         }
     }
 
-    // A revocation list that was appended in another encoding must not be overlooked.
-    if !blocks.is_empty() && file.contains('\0') {
-        blocks.push(Err(Unreadable::new("a part of the file is not text; save all of it as UTF-8")));
-    }
     blocks.extend(open.map(|_| Err(Unreadable::new(NO_END))));
     blocks
+}
+
+/// Whether the bytes have a block that their text lacks. A revocation list that was appended in another encoding would
+/// otherwise be overlooked.
+fn hides_a_block(bytes: &[u8], text: &str) -> bool {
+    const MARKER: &str = "-----BEGIN ";
+    let ascii: String = bytes.iter().filter(|byte| **byte != 0).map(|byte| char::from(*byte)).collect();
+    ascii.matches(MARKER).count() > text.matches(MARKER).count()
 }
 
 /// The offset of a BEGIN marker that follows an END marker.
@@ -105,8 +113,11 @@ mod tests {
     #[test]
     fn a_block_in_a_second_encoding_is_an_error() {
         let text = "-----BEGIN CRL-----\nAQID\n-----END CRL-----\n";
-        let file: Vec<u8> = text.bytes().chain(text.encode_utf16().flat_map(u16::to_le_bytes)).collect();
-        assert!(matches!(blocks(&file, &["CRL"])[..], [Ok(_), Err(_)]));
+        let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for parts in [[text.as_bytes(), &wide], [&wide, text.as_bytes()]] {
+            assert!(matches!(blocks(&parts.concat(), &["CRL"])[..], [Err(_)]));
+        }
+        assert_eq!(found(&format!("{text}\0")), [Some(vec![1, 2, 3])]);
     }
 
     #[test]
