@@ -462,12 +462,17 @@ fn given_retain(text: &Settings) -> Option<&str> {
         let (_, rest) = text.get("archive-args")?.rsplit_once("--retain")?;
         rest.trim_start_matches(['=', ',', ' ']).split(',').next()?.split(" --").next()
     };
-    text.get("archive-retain").or_else(in_arguments).map(str::trim)
+    named_setting(text, "archive-retain").or_else(in_arguments).map(str::trim)
+}
+
+/// An empty value is no choice.
+fn named_setting<'a>(text: &'a Settings, name: &str) -> Option<&'a str> {
+    text.get(name).filter(|value| !value.trim().is_empty())
 }
 
 fn has_archive_arg(text: &Settings, part: &str) -> bool {
-    let named =
-        ["retain", "recipient"].map(|name| text.get(&format!("archive-{name}")).map(|it| format!("--{name}={it}")));
+    let named = ["retain", "recipient"]
+        .map(|name| named_setting(text, &format!("archive-{name}")).map(|it| format!("--{name}={it}")));
     named.iter().flatten().map(String::as_str).chain(text.get("archive-args")).any(|args| args.contains(part))
 }
 

@@ -245,8 +245,17 @@ fn old_clients(admin: &Admin, survey: &[MemberSurvey]) -> Result<Vec<String>> {
 /// Checks that every member has the files of the first step. One without them would be cut off. Returns what each
 /// has told about itself.
 async fn check_members(admin: &Admin, warn: Warn<'_>) -> Result<Vec<MemberSurvey>> {
-    let Running { members, .. } = Running::connect(admin).await?;
-    let (started, new): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|it| !it.client_urls.is_empty());
+    let running = Running::connect(admin).await?;
+    let is_silent = |member: &&Member| running.identities(member).is_some_and(|it| it.is_peer_port_rotating.is_none());
+    if let Some(member) = running.members.iter().find(is_silent) {
+        return Err(Error::NotRotated(format!(
+            "{} cannot tell whether it has the new files. Upgrade it first",
+            member.name
+        )));
+    }
+
+    let (started, new): (Vec<&Member>, Vec<&Member>) =
+        running.members.iter().partition(|it| !it.client_urls.is_empty());
     for url in new.iter().flat_map(|member| &member.peer_urls) {
         warn(Warning::NotStarted(url.clone()));
     }
@@ -275,7 +284,6 @@ async fn check_member(
 
     let is_peer_new = admin.issuer(Port::Peer).is_ok_and(|it| it.has_predecessor());
 
-    let mut reason = "";
     for _ in 0..CHECKS_MAX {
         // The call is repeated until the member has issued its certificate.
         let surveyed = running::survey(&client, SurveyRequest { local: true, ..SurveyRequest::default() }).await;
@@ -286,27 +294,14 @@ async fn check_member(
         })?;
 
         // A member of etcd tells nothing, and is judged by its certificate alone.
-        let identities = survey.iter().find_map(inspect::identities_of);
-        let Some(obstacle) = identities.and_then(|it| obstacle(it, authority, is_peer_new)) else { return Ok(survey) };
-        reason = obstacle;
+        if survey.iter().filter_map(inspect::identities_of).all(|it| has_new_files(it, authority, is_peer_new)) {
+            return Ok(survey);
+        }
         tokio::time::sleep(CHECK_PAUSE).await;
     }
-    Err(problem(&reason))
+    Err(problem(&"only some of its files are new"))
 }
 
-/// Why the last step could cut off a member that has told this about itself.
-fn obstacle(member: &Identities, authority: &Issuer, is_peer_new: bool) -> Option<&'static str> {
-    const INCOMPLETE: &str = "only some of its files are new";
-    if !member.client_authorities.contains(&authority.id()) {
-        return Some(INCOMPLETE);
-    }
-    if !is_peer_new {
-        return None;
-    }
-
-    match member.is_peer_port_rotating {
-        Some(true) => None,
-        Some(false) => Some(INCOMPLETE),
-        None => Some("it does not tell which files its peer port has; upgrade it"),
-    }
+fn has_new_files(member: &Identities, authority: &Issuer, is_peer_new: bool) -> bool {
+    member.client_authorities.contains(&authority.id()) && (!is_peer_new || member.is_peer_port_rotating())
 }

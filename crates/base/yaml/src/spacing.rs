@@ -30,7 +30,7 @@ pub(crate) fn add(text: &str) -> Option<String> {
             scan(content, &mut open).map(|at| column + at)
         };
         match comment {
-            Some(at) if at > 0 => spaced.extend([&line[..at], " ", &line[at..]]),
+            Some(at) if at > 0 && !line[..at].ends_with(' ') => spaced.extend([&line[..at], " ", &line[at..]]),
             _ => spaced.push_str(line),
         }
     }

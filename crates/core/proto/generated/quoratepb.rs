@@ -640,8 +640,7 @@ pub struct Identities {
     /// The certificates with which clients have connected to it, unless they were replaced.
     #[prost(message, repeated, tag = "7")]
     pub clients: ::prost::alloc::vec::Vec<ClientCertificate>,
-    /// Whether its peer port has all files of the first step of a rotation. It is absent if the member does not issue the
-    /// certificate of that port, or is too old to tell.
+    /// Whether all files with which it issues the certificate of its peer port are from the first step of a rotation.
     #[prost(bool, optional, tag = "8")]
     pub is_peer_port_rotating: ::core::option::Option<bool>,
 }

@@ -140,7 +140,7 @@ impl Renewals {
             names: distinct(|it| it.subject.hosts.clone()),
             missing_names: distinct(Managed::missing),
             client_authorities: for_clients.flat_map(|it| tls::authority_ids(&it.trusted)).collect(),
-            is_peer_port_rotating: all().find(|it| !it.side.prefix.is_empty()).map(|it| it.is_rotating),
+            is_peer_port_rotating: Some(all().filter(|it| !it.side.prefix.is_empty()).all(|it| it.is_rotating)),
             ..Identities::default()
         };
         if !identity.missing_names.is_empty() && self.errors.due("", Instant::now()).is_some() {

@@ -31,6 +31,7 @@ fn edits_keep_comments_and_other_settings() {
         (" b: é\r\n...", " b: é\r\n a: x\r\n...", " b: é\r\n..."),
         ("a:  \"é #\\\"\"  # \"c\"", "a:  \"x\"  # \"c\"", "# \"c\""),
         ("a: 'x'", "a: 'x'", ""),
+        ("a: z # c\nb: [1,\n2]", "a: x # c\nb: [1,\n  2]", "# c\nb: [1,\n  2]"),
         ("a: # c\nb: 1", "a: x # c\nb: 1", "# c\nb: 1"),
         ("a: 1\na: 2\nA: 3", "a: 1\na: x\nA: 3", ""),
         ("a: [z] # c", "a: x # c", "# c"),

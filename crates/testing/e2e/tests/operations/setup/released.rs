@@ -126,6 +126,9 @@ mod with_tools {
             }
         };
         let operate = async {
+            setup.admin("cp -rp cluster copy; . copy/admin/env; etcdutl cluster rotate").await;
+            setup.refused(". copy/admin/env; etcdutl cluster rotate --finish", "Upgrade it first").await;
+
             switch_to(&mut setup, our_program()).await;
             rotate(&setup).await;
             switch_to(&mut setup, released("etcd")).await;
