@@ -45,8 +45,7 @@ async function valueWarning(key, current, value) {
     before: current?.value,
     value: btoa(value),
   });
-  if (risk)
-    return notice("warn", h("strong", `${visible(risk)}. `), "Nothing was written. Confirm again to write it.");
+  if (risk) return notice("warn", h("strong", `${visible(risk)}. `), "Nothing was written. Confirm again to write it.");
   if (!broken_json) return undefined;
   return notice(
     "warn",
