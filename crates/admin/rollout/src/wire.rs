@@ -1,6 +1,9 @@
 //! What the operator's program and that on a host tell each other.
 //!
 //! A request is a line of JSON, and so is its answer. The content of a large file follows such a line as raw bytes.
+//!
+//! The program on a host is the one that is to be installed. In a rollback that is the released one, so the names in
+//! this JSON must not change, and a new field of an answer must be optional.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read, Write};
@@ -30,6 +33,7 @@ pub enum Request {
     /// [`Facts`]. The member is at `location` unless the unit names another folder. `names` are files to read.
     Facts { location: PathBuf, names: BTreeSet<String> },
     /// [`UnitStatus`]
+    #[serde(rename = "Pulse")]
     UnitStatus,
     /// The members as the installed one sees them: an encoded `SurveyResponse`.
     Survey,
@@ -95,6 +99,7 @@ pub struct Installation {
 pub struct Facts {
     /// In seconds since 1970.
     pub time: f64,
+    #[serde(rename = "pulse")]
     pub unit_status: UnitStatus,
     pub is_enabled: bool,
     /// Whether the unit runs the program of Quorate's Debian package.
@@ -216,8 +221,9 @@ pub struct Checked {
     /// What it would warn of, each with the top-level key if that is, or contains, an unknown one.
     pub warnings: Vec<(String, Option<String>)>,
     pub archive_error: Option<String>,
-    /// Whether the settings have an archive, and say nothing about its encryption.
-    pub lacks_recipient: bool,
+    /// Whether the settings have an archive, and say nothing about its encryption. `None` if the program examines neither
+    /// that nor the disk of the archive.
+    pub lacks_recipient: Option<bool>,
     /// Set if the archive is a directory on a disk of the host.
     pub local_archive: Option<LocalArchive>,
     /// Set if there is too little space.

@@ -46,9 +46,11 @@ pub fn all(
         errors: Vec::from_iter(archive::check_mounted(&data).err().map(|error| error.to_string())),
         warnings: records.iter().filter(|record| record.level == Level::Warn).map(warning).collect(),
         archive_error: try_archive(&config, files, Account::find()).err().map(|error| error.to_string()),
-        lacks_recipient: config.archive_location.is_some()
-            && !config.archives_with_recipients()
-            && !config.archive_args.iter().any(|word| word == "--unencrypted"),
+        lacks_recipient: Some(
+            config.archive_location.is_some()
+                && !config.archives_with_recipients()
+                && !config.archive_args.iter().any(|word| word == "--unencrypted"),
+        ),
         local_archive: local_archive(&config, &data),
         space_error: space_error(&data, data_bytes + FREE_BYTES_MIN),
     };

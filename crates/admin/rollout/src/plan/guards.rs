@@ -187,12 +187,19 @@ fn archive(situation: &Situation, change: &Change, checked: &Checked, add: &mut 
     }
 
     // For a first start, `init` or `restore` has asked.
-    if checked.lacks_recipient && has_moved && !situation.is_first_start() {
-        add(
+    if !has_moved || situation.is_first_start() {
+        return;
+    }
+    match checked.lacks_recipient {
+        Some(false) => {}
+        Some(true) => add(
             true,
             "the new archive would have all keys and password hashes in plain text. Set archive-recipient to a public \
              key from `age-keygen`, or add --unencrypted to archive-args",
-        );
+        ),
+        None => {
+            add(true, "this program cannot check a new archive. Change archive-location in a run without --program")
+        }
     }
 }
 

@@ -300,9 +300,20 @@ fn a_local_archive_is_refused_only_where_it_is_chosen() {
 }
 
 #[test]
+fn the_released_program_is_understood_and_moves_no_archive() {
+    let released = |mut situation: Situation| {
+        let answer = r#"{"errors":[],"warnings":[],"archive_error":null,"space_error":null}"#;
+        situation.found(1).checked = serde_json::from_str(answer).unwrap();
+        situation
+    };
+    released(cluster(3).with("archive-location: /b")).assert_refused("without --program");
+    assert_eq!(released(cluster(3).with("a: 1")).plan().in_turn.len(), 3);
+}
+
+#[test]
 fn a_new_archive_needs_a_decision_about_its_encryption() {
     let plain = |mut situation: Situation| {
-        situation.found(1).checked.lacks_recipient = true;
+        situation.found(1).checked.lacks_recipient = Some(true);
         situation
     };
     plain(cluster(3).with("archive-location: /b")).assert_refused("archive-recipient");
