@@ -114,8 +114,13 @@ async fn guards_leave_the_members_unchanged() {
     expect_refusal(&mut copy, "a member is still running at").await;
 
     let header = original.status().await.and_then(|status| status.header).expect("a header");
-    let request =
-        |id| format!(r#"{{"cluster_id":{id},"peer_urls":["{}"],"old":{}}}"#, original.peer_url(), header.member_id);
+    let request = |id| {
+        format!(
+            r#"{{"cluster_id":{id},"peer_urls":["{}"],"old":{},"token":"x"}}"#,
+            original.peer_url(),
+            header.member_id
+        )
+    };
     for (body, text) in
         [(request(header.cluster_id), "still connected"), (request(1), "another cluster"), ("{".to_owned(), "invalid")]
     {
