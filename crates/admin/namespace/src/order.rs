@@ -50,10 +50,13 @@ pub fn owners(objects: &[Stored]) -> Vec<Vec<(Owner<'_>, Option<usize>)>> {
     };
     let mut all = Vec::new();
     for object in objects {
-        // A cluster-scoped object cannot be owned by one in a namespace.
-        let is_namespaced = object.resource != NAMESPACES;
-        let found = k8s::owners(&object.json).into_iter().map(|owner| (find(&owner).filter(|_| is_namespaced), owner));
-        all.push(found.map(|(at, owner)| (owner, at)).collect());
+        let mut found = Vec::new();
+        for owner in k8s::owners(&object.json) {
+            // A cluster-scoped object cannot be owned by one in a namespace.
+            let at = if object.resource == NAMESPACES { None } else { find(&owner) };
+            found.push((owner, at));
+        }
+        all.push(found);
     }
     all
 }

@@ -150,7 +150,8 @@ impl Admin {
 
     /// The authorities that are replaced, and still trusted.
     pub(crate) fn retiring(&self, port: Port) -> Result<Vec<Issuer>> {
-        let (current, trusted) = (self.issuer(port)?.id(), self.trusted(port)?);
+        let current = self.issuer(port)?.id();
+        let trusted = self.trusted(port)?;
         Ok(self
             .previous(port)
             .into_iter()
@@ -236,6 +237,7 @@ fn are_shared(peer: &[Issuer], client: &[Issuer]) -> bool {
 /// The trusted authorities are replaced first. After an interruption, the old issuer shows the step as not taken.
 pub fn write_authority(folder: &Path, port: Port, issuer: &Issuer, trusted: &str) -> Result<()> {
     files::create_directory(&folder.join("authority"))?;
-    let (public, secret) = (trusted_file(folder, port), issuer_file(folder, port));
+    let public = trusted_file(folder, port);
+    let secret = issuer_file(folder, port);
     Ok(tls::replace_files(&[(&public, trusted, PUBLIC), (&secret, &issuer.to_pem(), SECRET)])?)
 }

@@ -177,7 +177,8 @@ pub fn renew_operator(admin: &Admin) -> Result<()> {
 
 /// Without a cross-certificate, only the old authority is trusted by all members during a rotation.
 fn operator_issuer(admin: &Admin) -> Result<Issuer> {
-    let (current, old) = (admin.issuer(Port::Client)?, admin.retiring(Port::Client)?.pop());
+    let current = admin.issuer(Port::Client)?;
+    let old = admin.retiring(Port::Client)?.pop();
     Ok(old.filter(|old| !current.has_predecessor() && old.check().is_ok()).unwrap_or(current))
 }
 

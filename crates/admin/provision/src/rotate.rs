@@ -78,7 +78,8 @@ pub async fn rotate(
     warn: Warn<'_>,
 ) -> Result<(Rotation, Renewed)> {
     let given = authority.map(read_authority).transpose()?;
-    let (has_begun, is_in_progress) = (is_rotating(admin, Port::Peer)?, is_rotating(admin, Port::Client)?);
+    let has_begun = is_rotating(admin, Port::Peer)?;
+    let is_in_progress = is_rotating(admin, Port::Client)?;
     let current = admin.issuer(Port::Client)?.id();
     if given.as_ref().is_some_and(|it| it.id() != current) && (is_in_progress || step == Step::Finish) {
         return Err(Error::NotRotated(
@@ -259,7 +260,8 @@ async fn check_members(admin: &Admin, warn: Warn<'_>) -> Result<Vec<MemberSurvey
     for url in new.iter().flat_map(|member| &member.peer_urls) {
         warn(Warning::NotStarted(url.clone()));
     }
-    let (authority, trusted) = (admin.issuer(Port::Client)?, admin.path.join("new-ca.pem"));
+    let authority = admin.issuer(Port::Client)?;
+    let trusted = admin.path.join("new-ca.pem");
     files::write(&trusted, &authority.added_to(b""), files::PUBLIC)?;
     let checked = join_all(started.into_iter().map(|member| check_member(admin, member, &authority, &trusted))).await;
     fs::remove_file(&trusted).map_err(files::failed("remove", &trusted))?;

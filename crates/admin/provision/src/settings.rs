@@ -134,7 +134,10 @@ impl Settings {
 
     /// The text in which a setting has this encoded value.
     fn with(&self, name: &str, yaml: &str) -> String {
-        let (text, newline, first) = (&self.text, self.newline(), self.layout.settings.first());
+        let text = &self.text;
+        let newline = self.newline();
+        let first = self.layout.settings.first();
+
         if let Some(Setting { key, value: old, .. }) = self.entry(name) {
             let (Range { start, end }, gap) = (key.start..old.end, &text[key.end..old.start]);
             let colon = if gap.ends_with(' ') && !gap.contains(['\r', '\n']) { gap } else { ": " };
@@ -156,7 +159,8 @@ impl Settings {
     fn without(&self, name: &str) -> String {
         let mut text = self.text.clone();
         for Setting { key, value, .. } in self.entries(name).rev() {
-            let (mut start, mut end) = (key.start, value.end);
+            let mut start = key.start;
+            let mut end = value.end;
             let after = text[end..].trim_start().strip_prefix(',');
             let before = self.masked[..start].trim_end().strip_suffix(',').filter(|it| !last_line(it).contains('#'));
             let comments = self.comments(start..end);

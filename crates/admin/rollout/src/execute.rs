@@ -324,7 +324,7 @@ impl Run<'_, '_> {
                 if !unit_status.state.has_process() || unit_status.invocation != first.invocation {
                     return Ok(Some(Absence { host: change.host, reason: "has exited".to_owned() }));
                 }
-                let lack = self.lack(change, &unit_status, &health).filter(|_| needs_quorum);
+                let lack = if needs_quorum { self.lack(change, &unit_status, &health) } else { None };
                 pending = pending.or(lack.map(|lack| (change.host, lack)));
             }
 

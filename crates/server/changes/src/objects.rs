@@ -130,7 +130,9 @@ mod tests {
 
     #[test]
     fn an_object_may_keep_or_lose_its_owners() {
-        let (free, owned, shared) = (pod("1", &[]), pod("1", &["a"]), pod("1", &["b", "a"]));
+        let free = pod("1", &[]);
+        let owned = pod("1", &["a"]);
+        let shared = pod("1", &["b", "a"]);
         let changes = [["", &free], [&owned, &owned], [&shared, &owned], [&owned, &free], [&owned, ""], ["", "text"]];
         assert_eq!(check(&changes), Ok(()));
     }

@@ -99,7 +99,7 @@ fn installed(location: PathBuf, names: &BTreeSet<String>, record: &Record) -> Re
 
 pub fn unit_status(location: Option<&Path>) -> Result<UnitStatus> {
     let unit_status = Unit::read()?.status();
-    let config = location.filter(|_| unit_status.state.has_process()).and_then(installed_config);
+    let config = if unit_status.state.has_process() { location.and_then(installed_config) } else { None };
     let mut urls = config.iter().flat_map(|config| &config.advertise_client_urls);
     Ok(UnitStatus { is_listening: urls.any(|url| reach(&url.to_string()).is_ok()), ..unit_status })
 }
