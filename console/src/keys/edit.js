@@ -18,6 +18,9 @@ import { guardOf, operationOf } from "./txn.js";
 import { isJson } from "./value.js";
 
 const PREVIEW_KEYS_MAX = 10;
+/** The default prefix of kube-apiserver. */
+const REGISTRY = "/registry/";
+const DEPENDENTS = "Kubernetes also deletes the dependents of a deleted object, and an undo does not restore those.";
 
 /**
  * Puts a value, or deletes the key if there is none. If that succeeds, it opens the destination with the way back.
@@ -171,7 +174,8 @@ export function editKey(kv, decoding, signal) {
 export function deleteKey(kv, signal) {
   const key = decode(kv.key);
   const hint = h("p.muted", "Its history can restore it until the next compaction.");
-  const content = [subject(key), diffView(key, decode(kv.value), ""), hint];
+  const warning = mayBeObject(decode(kv.value)) && notice("warn", DEPENDENTS);
+  const content = [subject(key), diffView(key, decode(kv.value), ""), warning, hint];
   const handlers = guarded(key, kv, () => undefined, prefixLink(parentOf(key)));
   openDialog({ title: "Delete key", content, action: "Delete", isDestructive: true, signal, ...handlers });
 }
@@ -231,7 +235,8 @@ export function deletePrefix(prefix, signal) {
   const handlers = { submit, onCancel: () => isPageStale && go() };
   const consent = h("input", { type: "checkbox", required: true });
   const partial = "This prefix does not end with a slash. Also delete the keys whose names only begin like it.";
-  const content = [preview, !prefix.endsWith("/") && option(consent, partial)];
+  const warning = (prefix.startsWith(REGISTRY) || REGISTRY.startsWith(prefix)) && notice("warn", DEPENDENTS);
+  const content = [preview, warning, !prefix.endsWith("/") && option(consent, partial)];
   openDialog({ title: "Delete prefix", content, action: "Delete", isDestructive: true, signal, ...handlers });
   loadPreview().catch((error) => show(preview, notice("bad", explain(error))));
 }

@@ -2,7 +2,7 @@
 //!
 //! The garbage collector deletes an object as soon as it finds none of its owners, and it remembers deleted ones. A plan
 //! writes in the order of its keys, and does not know where an owner is stored. No object may therefore get a new owner,
-//! and none may be replaced. A deletion is not examined: the preview shows it, and it cascades as that of kubectl does.
+//! and none may be replaced or deleted. A preview would not show the dependents, and an undo would not restore them.
 
 use bytes::Bytes;
 use k8s::{Decoded, Object};
@@ -25,6 +25,9 @@ pub enum Risk {
     /// An object gets another UID.
     #[error("{} is now another object with the same name, and Kubernetes would delete any dependents of it", name(.0))]
     Replaced(Bytes),
+    /// An object is deleted.
+    #[error("{} would be deleted, and Kubernetes would delete any dependents of it", name(.0))]
+    Deleted(Bytes),
     /// An object gets a `deletionTimestamp`.
     #[error("the new value of {} is marked for deletion, which Kubernetes would carry out", name(.0))]
     Terminating(Bytes),
@@ -45,9 +48,17 @@ pub struct ObjectCheck {
 impl ObjectCheck {
     /// The change must have both of its values.
     pub fn add(&mut self, change: &Change) {
-        let (None, Some(after)) = (&self.risk, &change.after) else { return };
-        let key = || Bytes::copy_from_slice(&after.key);
+        if self.risk.is_some() {
+            return;
+        }
+        let key = || Bytes::copy_from_slice(change.key());
 
+        let Some(after) = &change.after else {
+            if change.before.as_ref().is_some_and(may_have_dependents) {
+                self.risk = Some(Risk::Deleted(key()));
+            }
+            return;
+        };
         match k8s::decode(&after.value) {
             Decoded::Other => return,
             Decoded::Object(object) => self.risk = risk(key(), change.before.as_ref(), &object),
@@ -75,6 +86,15 @@ impl ObjectCheck {
         let mut objects = ObjectCheck::default();
         changes.iter().for_each(|change| objects.add(change));
         objects.check()
+    }
+}
+
+/// A dependent names its owner by the UID. A manifest that an application keeps as a value has none.
+fn may_have_dependents(kv: &KeyValue) -> bool {
+    match k8s::decode(&kv.value) {
+        Decoded::Other => false,
+        Decoded::Object(object) => !object.json()["metadata"]["uid"].is_null(),
+        Decoded::Encrypted { .. } | Decoded::Cbor | Decoded::UnreadableSecret => true,
     }
 }
 
@@ -133,7 +153,7 @@ mod tests {
         let free = pod("1", &[]);
         let owned = pod("1", &["a"]);
         let shared = pod("1", &["b", "a"]);
-        let changes = [["", &free], [&owned, &owned], [&shared, &owned], [&owned, &free], [&owned, ""], ["", "text"]];
+        let changes = [["", &free], [&owned, &owned], [&shared, &owned], [&owned, &free], ["", "text"]];
         assert_eq!(check(&changes), Ok(()));
     }
 
@@ -152,6 +172,16 @@ mod tests {
     #[test]
     fn another_object_with_the_same_name_is_a_risk() {
         assert_eq!(check(&[[&pod("2", &[]), &pod("1", &[])]]), Err(Risk::Replaced("k".into())));
+    }
+
+    #[test]
+    fn the_deletion_of_a_possible_owner_is_a_risk() {
+        for before in [ENCRYPTED, &pod("1", &[]), &pod("1", &["a"])] {
+            assert_eq!(check(&[["", "text"], [before, ""]]), Err(Risk::Deleted("k".into())));
+        }
+
+        let manifest = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "web" } }).to_string();
+        assert_eq!(check(&[[&manifest, ""], ["text", ""]]), Ok(()));
     }
 
     #[test]
@@ -176,7 +206,7 @@ mod tests {
 
     #[test]
     fn an_unreadable_object_is_written_only_alone() {
-        assert_eq!(check(&[["", ENCRYPTED], ["", "text"], [&pod("1", &[]), ""]]), Ok(()));
+        assert_eq!(check(&[["", ENCRYPTED], ["", "text"]]), Ok(()));
         for other in [ENCRYPTED, &pod("1", &[])] {
             assert_eq!(check(&[["", ENCRYPTED], ["", other]]), Err(Risk::Unreadable("k".into())));
         }

@@ -28,7 +28,7 @@ pub const PARTIAL_NAME: Flag =
 /// See [`changes::ObjectCheck`].
 pub const IGNORE_CONTROLLERS: Flag = Flag::switch(
     "ignore-controllers",
-    "Also write objects of Kubernetes after which its controllers may delete objects",
+    "Also change objects of Kubernetes if its controllers may then delete objects",
 );
 
 /// A dry run tries every txn that the real one would send.

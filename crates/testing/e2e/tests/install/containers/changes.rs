@@ -34,7 +34,7 @@ fn loaded_and_reverted_objects_are_served_and_an_edit_is_refused() {
     let loaded = etcdctl("load - --yes", &dump);
     expect(&["postgres", "nginx"]);
     let undo = loaded.split('`').nth(1).and_then(|command| command.strip_prefix("etcdctl ")).expect("an undo");
-    etcdctl(&format!("{undo} --yes"), "");
+    etcdctl(&format!("{undo} --yes --ignore-controllers"), "");
     expect(&["postgres:17"]);
 
     etcdctl(&format!("revert {PREFIX}nginx --yes"), "");

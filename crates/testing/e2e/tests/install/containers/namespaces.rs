@@ -106,11 +106,15 @@ fn a_revert_that_would_make_the_garbage_collector_delete_an_object_is_refused() 
     let _controllers = node.start_controller_manager("*");
     let kubectl = |line: &str| kubectl(&node, "default", line, "");
 
+    let before = revision(&node);
     kubectl("create configmap owner");
     kubectl("create secret generic kept");
     let uid = get(&node, "default", "configmap/owner")["metadata"]["uid"].clone();
     let reference = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": uid});
     kubectl(&format!("patch secret/kept --patch={}", json!({"metadata": {"ownerReferences": [reference]}})));
+    let refused = etcdctl(&node, &format!("revert /registry/configmaps/default/owner --yes --rev {before}"));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("would delete any dependents"), "{refused:?}");
+
     let revert = format!("revert /registry/secrets/default/kept --yes --rev {}", revision(&node));
     kubectl(r#"patch secret/kept --patch={"metadata":{"ownerReferences":null}}"#);
     kubectl("delete configmap owner");

@@ -221,3 +221,21 @@ async fn no_command_gives_an_object_of_kubernetes_an_owner_unless_that_is_asked_
     store.undo(&store.load("--yes --ignore-controllers", &file).expect(0, &[]).stdout).await;
     store.run("revert /k/pod --yes --ignore-controllers").await.expect(0, &["Reverted 1 key"]);
 }
+
+#[tokio::test]
+async fn no_command_deletes_an_object_of_kubernetes_unless_that_is_asked_for() {
+    let store = Store::start("load-dependents").await;
+    let before = store.put("/k/text", "kept").await;
+    let file = store.run("dump /k/").await.stdout;
+    let after = store.put("/k/job", r#"{"apiVersion":"batch/v1","kind":"Job","metadata":{"uid":"1"}}"#).await;
+
+    let refusal = ["/k/job would be deleted", "dependents", "--ignore-controllers"];
+    store.load("--prune /k/ --dry-run", &file).expect(1, &refusal);
+    store.load("--prune /k/ --yes", &file).expect(1, &refusal);
+    store.run(&format!("revert /k/ --prefix --delete-new --rev {before} --yes")).await.expect(1, &refusal);
+    store.run(&format!("revert /k/job --rev {before} --until-rev {after} --yes")).await.expect(1, &refusal);
+    assert!(store.get("/k/job").await.is_some());
+
+    store.load("--prune /k/ --yes --ignore-controllers", &file).expect(0, &[]);
+    assert_eq!(store.get("/k/job").await, None);
+}
