@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backoff::Backoff;
+use socket::backoff::Backoff;
 use tokio::time::sleep;
 
 /// The first and the longest pause between rounds over all endpoints, and between dials of one endpoint. Go's gRPC

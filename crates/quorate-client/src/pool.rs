@@ -3,7 +3,7 @@
 //! A connection belongs to one [`Route`] while it has calls. An idle one can serve any route with the same window. A
 //! route gets a further connection when the server's limit on streams is reached.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
 

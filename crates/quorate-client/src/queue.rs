@@ -10,12 +10,12 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use backoff::Backoff;
 use bytes::Bytes;
 use proto::etcdserverpb::compare::CompareResult;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::event::EventType;
+use socket::backoff::Backoff;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 

@@ -11,7 +11,7 @@ use std::{fmt, mem, panic};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use locks::Mutex;
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::error::{Code, Error, Result, Status};

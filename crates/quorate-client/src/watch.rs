@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use futures_util::future::BoxFuture;
-use locks::Mutex;
+use parking_lot::Mutex;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use tokio::time::Instant;
 use tonic::Code;

@@ -4,6 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use object_store::client::HttpError;
+use quick_xml::Reader;
+use quick_xml::escape::unescape;
+use quick_xml::events::Event;
 use rustix::io::Errno;
 
 /// The length to which the error page of a server is cut.
@@ -95,7 +98,8 @@ impl Error {
 /// The essential part of an error of the store, whose message has the URL, the retries and the XML of the response.
 fn cause(error: &object_store::Error) -> String {
     let text = error.to_string();
-    let cause = match (element(&text, "Code"), sources(error).find_map(|error| error.downcast_ref::<HttpError>())) {
+    let code = element(&text, "Code");
+    let cause = match (code.as_deref(), sources(error).find_map(|error| error.downcast_ref::<HttpError>())) {
         (Some(code @ ("SignatureDoesNotMatch" | "InvalidAccessKeyId")), _) => {
             format!("{code}: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
         }
@@ -105,7 +109,8 @@ fn cause(error: &object_store::Error) -> String {
             )
         }
         (Some(code), _) => {
-            format!("{code}: {}", element(&text, "Message").and_then(|it| it.lines().next()).unwrap_or_default())
+            let message = element(&text, "Message").unwrap_or_default();
+            format!("{code}: {}", message.lines().next().unwrap_or_default())
         }
         (None, Some(error)) => error.to_string().replace("HTTP error: ", ""),
         _ => text.split_once(" error: ").filter(|_| text.starts_with("Generic")).map_or(&*text, |it| it.1).into(),
@@ -125,8 +130,18 @@ fn sources(error: &object_store::Error) -> impl Iterator<Item = &(dyn std::error
 }
 
 /// The text of the first XML element with this name.
-pub(crate) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
-    Some(xml.split_once(&format!("<{name}>"))?.1.split_once('<')?.0.trim())
+pub(crate) fn element(xml: &str, name: &str) -> Option<String> {
+    let mut reader = Reader::from_str(xml);
+    loop {
+        match reader.read_event().ok()? {
+            Event::Start(tag) if tag.local_name().as_ref() == name => {
+                let text = reader.read_text(tag.name()).ok()?;
+                return Some(unescape(text.trim()).ok()?.into_owned());
+            }
+            Event::Eof => return None,
+            _ => {}
+        }
+    }
 }
 
 impl From<store::Fault> for Error {

@@ -28,8 +28,8 @@ mod upload;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backoff::Backoff;
 use quorate_client::Client;
+use socket::backoff::Backoff;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep};

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use syntax::shell_word;
 

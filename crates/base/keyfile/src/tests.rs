@@ -180,11 +180,13 @@ fn json_that_may_mean_something_else_is_refused_with_its_line() {
 }
 
 #[test]
-fn other_encodings_are_refused() {
-    for mark in ["", "\u{feff}"] {
-        let text = format!("{mark}keys:\n  a: b\n");
-        assert_refused(text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(), 1, "UTF-16");
-        assert_refused(text.encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<_>>(), 1, "UTF-16");
+fn another_encoding_needs_a_byte_order_mark() {
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        let encode = |text: &str| text.encode_utf16().flat_map(unit).collect::<Vec<_>>();
+        assert_refused(encode("keys:\n  a: b\n"), 1, "UTF-16");
+
+        let file = read(encode("\u{feff}keys:\r\n  a: grö😀e\r\n")).unwrap();
+        assert_eq!(file.entries.get(0).unwrap().value, "grö😀e".as_bytes());
     }
     assert_refused(b"keys:\n  a: b\n  c: gr\xf6\xdfe\n", 3, "UTF-8");
 }

@@ -1,11 +1,13 @@
-//! The characters of a file with their positions. Checks the encoding, skips a byte order mark, and turns CRLF into LF.
+//! The characters of a file with their positions. Refuses control characters, and turns CRLF into LF.
 
 use std::collections::VecDeque;
-use std::io::{self, BufReader, Read};
+use std::io::{BufRead, BufReader, ErrorKind, Read};
+
+use syntax::text::{Decoder, NotText};
 
 use crate::error::{Error, Result};
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
+const NOT_TEXT: &str = "the file is not text in UTF-8, or in UTF-16 with a byte order mark; save it as UTF-8";
 /// The most bytes of one key or value with what precedes it. No cluster accepts such a request.
 const TOKEN_BYTES_MAX: usize = 1 << 30;
 
@@ -14,7 +16,9 @@ pub(crate) type Position = (usize, usize);
 
 /// A parser takes characters until they end, and then asks [`Text::check`] whether that was the end of the file.
 pub(crate) struct Text<'a> {
-    bytes: io::Bytes<BufReader<&'a mut dyn Read>>,
+    input: BufReader<&'a mut dyn Read>,
+    /// `None` after the end of the input, or an error.
+    decoder: Option<Decoder>,
     /// Characters that were decoded and not yet taken.
     ahead: VecDeque<char>,
     /// The line of the next character to decode.
@@ -22,24 +26,22 @@ pub(crate) struct Text<'a> {
     follows_carriage_return: bool,
     token_bytes: usize,
     position: Position,
+    /// It follows the characters in `ahead`.
     error: Option<Error>,
 }
 
 impl<'a> Text<'a> {
     pub fn new(input: &'a mut dyn Read) -> Text<'a> {
-        let mut text = Text {
-            bytes: BufReader::new(input).bytes(),
+        Text {
+            input: BufReader::new(input),
+            decoder: Some(Decoder::default()),
             ahead: VecDeque::new(),
             decoded_line: 1,
             follows_carriage_return: false,
             token_bytes: 0,
             position: (1, 0),
             error: None,
-        };
-        if text.peek() == Some(BYTE_ORDER_MARK) {
-            text.ahead.clear();
         }
-        text
     }
 
     /// The position of the next character.
@@ -49,7 +51,10 @@ impl<'a> Text<'a> {
 
     /// Fails if the characters have ended before the file.
     pub fn check(&self) -> Result<()> {
-        self.error.clone().map_or(Ok(()), Err)
+        match &self.error {
+            Some(error) if self.ahead.is_empty() => Err(error.clone()),
+            _ => Ok(()),
+        }
     }
 
     /// Restarts the count that bounds a token.
@@ -76,17 +81,40 @@ impl<'a> Text<'a> {
     }
 
     fn look_ahead(&mut self, at: usize) -> Option<char> {
-        while self.ahead.len() <= at && self.error.is_none() {
-            match self.decode() {
-                Ok(Some(character)) => self.append(character),
-                Ok(None) => return None,
-                Err(message) => self.error = Some(Error::new(self.decoded_line, message)),
+        while self.ahead.len() <= at && self.decoder.is_some() {
+            if let Err(message) = self.read() {
+                self.decoder = None;
+                self.error = Some(Error::new(self.decoded_line, message));
             }
         }
         self.ahead.get(at).copied()
     }
 
-    fn append(&mut self, character: char) {
+    /// Decodes the next piece of the input.
+    fn read(&mut self) -> std::result::Result<(), String> {
+        let bytes = match self.input.fill_buf() {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),
+            Err(error) => return Err(format!("cannot read the file: {error}")),
+        };
+        let length = bytes.len();
+        let decoded = self.decoder.as_mut().expect("the input has not ended").decode(bytes);
+        self.input.consume(length);
+        if length == 0 {
+            self.decoder = None;
+        }
+
+        self.token_bytes += length;
+        if self.token_bytes > TOKEN_BYTES_MAX {
+            return Err("a key or value is longer than 1 GiB".to_owned());
+        }
+
+        let (Ok(text) | Err(NotText { lossy: text })) = &decoded;
+        text.chars().try_for_each(|character| self.append(character))?;
+        decoded.map(drop).map_err(|_| NOT_TEXT.to_owned())
+    }
+
+    fn append(&mut self, character: char) -> std::result::Result<(), String> {
         let follows_carriage_return = std::mem::replace(&mut self.follows_carriage_return, character == '\r');
         match character {
             '\n' if follows_carriage_return => {}
@@ -94,33 +122,15 @@ impl<'a> Text<'a> {
                 self.decoded_line += 1;
                 self.ahead.push_back('\n');
             }
+            '\0' => return Err(NOT_TEXT.to_owned()),
+            _ if character.is_ascii_control() && character != '\t' => {
+                return Err(format!(
+                    "a control character must be written as \\u{:04x} in double quotes",
+                    u32::from(character)
+                ));
+            }
             _ => self.ahead.push_back(character),
         }
-    }
-
-    fn decode(&mut self) -> std::result::Result<Option<char>, String> {
-        const NOT_UTF_8: &str = "the file is not text in UTF-8; if it is in UTF-16 or Latin-1, save it as UTF-8";
-        let Some(first) = self.byte()? else { return Ok(None) };
-        match first {
-            0 => return Err(NOT_UTF_8.to_owned()),
-            b'\t' | b'\n' | b'\r' | b' '..=b'~' => return Ok(Some(first.into())),
-            1..0x80 => return Err(format!("a control character must be written as \\u{first:04x} in double quotes")),
-            _ => {}
-        }
-
-        let mut bytes = [first, 0, 0, 0];
-        let length = (first.leading_ones() as usize).min(bytes.len());
-        for byte in &mut bytes[1..length] {
-            *byte = self.byte()?.unwrap_or_default();
-        }
-        Ok(str::from_utf8(&bytes[..length]).map_err(|_| NOT_UTF_8)?.chars().next())
-    }
-
-    fn byte(&mut self) -> std::result::Result<Option<u8>, String> {
-        self.token_bytes += 1;
-        if self.token_bytes > TOKEN_BYTES_MAX {
-            return Err("a key or value is longer than 1 GiB".to_owned());
-        }
-        self.bytes.next().transpose().map_err(|error| format!("cannot read the file: {error}"))
+        Ok(())
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A thread inherits the group of the thread that starts it. Outside a group, [`spawn`] starts a detached thread.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::cell::OnceCell;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};

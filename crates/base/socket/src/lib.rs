@@ -1,4 +1,8 @@
-//! Connected and listening sockets, for TCP and unix domain sockets.
+//! Connected and listening sockets, for TCP and unix domain sockets. Clients also find the pauses between their attempts
+//! here, and HTTP/1.
+
+pub mod backoff;
+pub mod http1;
 
 use std::io;
 use std::net::SocketAddr;

@@ -4,7 +4,7 @@
 //! example, the old pair stays in use while the certificate has been replaced and its key has not.
 
 use crate::setup_error::SetupError;
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;

@@ -3,7 +3,7 @@
 use crate::unreadable::Unreadable;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 
 const NO_END: &str = "its END line is missing";

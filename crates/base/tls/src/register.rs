@@ -5,7 +5,7 @@ use crate::ledger::Ledger;
 use crate::presented::Presented;
 use crate::verify::Refusal;
 use futures_util::task::AtomicWaker;
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -9,7 +9,7 @@ use crate::protocol::Version;
 use crate::register::{Admission, Register};
 use crate::setup_error::SetupError;
 use crate::verify::{self, Allowed, Refusal, RevocationList, Roots, Usage};
-use locks::Mutex;
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};

@@ -10,9 +10,6 @@ use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::spec::{CommandSpec, arguments};
 
-/// The byte order mark with which some editors begin a file in UTF-8.
-pub const BYTE_ORDER_MARK: &str = "\u{feff}";
-
 /// The warnings for a command line. `matches` is the result of parsing `words` with these global flags.
 ///
 /// # Errors
@@ -60,7 +57,7 @@ pub fn command(
 
 /// The warning for a password with invisible characters from the file that it was read from.
 pub fn password(password: &str) -> Option<&'static str> {
-    if password.starts_with(BYTE_ORDER_MARK) {
+    if password.as_bytes().starts_with(syntax::text::MARK) {
         return Some("the password begins with a byte order mark, which is part of it. Save its file without one");
     }
     let line_end = "the password ends with a line break, which is part of it. Save its file with Unix line endings, \
@@ -70,7 +67,7 @@ pub fn password(password: &str) -> Option<&'static str> {
 
 /// The warning for the first line of an input in UTF-16.
 pub fn encoding(line: &[u8]) -> Option<&'static str> {
-    matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]).then_some("the input is in UTF-16. Save it as UTF-8")
+    syntax::text::is_utf_16(line).then_some("the input is in UTF-16. Save it as UTF-8")
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::io::{IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use syntax::go::quote::escape_controls;
 
 use crate::fail::{Exit, Failure, Result};

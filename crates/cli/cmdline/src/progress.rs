@@ -1,6 +1,6 @@
 //! A line on a terminal that shows what a long command is doing, and for how long. Formats for programs get none.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;

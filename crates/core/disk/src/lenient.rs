@@ -1,6 +1,6 @@
 //! Reads a file with bad sectors as one with damaged bytes. Only a reader that verifies checksums may use this.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;

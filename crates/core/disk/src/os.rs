@@ -11,7 +11,7 @@ mod directory;
 mod mirror;
 mod syncs;
 
-use locks::{Mutex, RwLock};
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;

@@ -4,7 +4,7 @@
 //! open it through an [`Overlay`]: they see the repaired log, and the files stay unchanged. The files may be evidence
 //! of a fault, or be on a read-only file system.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ mod inode;
 mod names;
 mod rng;
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;

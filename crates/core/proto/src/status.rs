@@ -8,6 +8,9 @@ pub const STALLED: &str = "etcdserver: member is not ready: it makes no progress
 pub const LEADERLESS: &str = "etcdserver: member is not ready: it has no leader";
 /// Replaces these three where etcd's Go client would not repeat the call after them.
 pub const NO_CONNECTION: &str = "there is no connection available";
+/// The member cannot write. Its status has this among the errors.
+pub const DISK_FULL: &str =
+    "etcdserver: no space left on device: this member is waiting for free space in its data directory";
 /// With ResourceExhausted: the member is at its limit of memory for requests.
 pub const MEMORY_EXHAUSTED: &str = "etcdserver: too much memory is held by open calls and unfinished requests";
 

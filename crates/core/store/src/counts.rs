@@ -4,7 +4,7 @@
 //! for each key that has changed since. History does not change, so the count of a page is that of the previous page,
 //! minus the keys between their starts. In a descending list, the end moves instead of the start.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

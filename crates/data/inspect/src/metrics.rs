@@ -6,9 +6,6 @@ use proto::quoratepb::{Certificate, Counters, Histogram, Observation, OtherHisto
 use crate::histogram::add_bucket;
 use crate::histories::UNIDENTIFIED;
 
-/// Part of the error in a status while the disk is full.
-const DISK_FULL: &str = "no space left on device";
-
 /// What is known from the metrics, which may be empty, and from the status. The metrics need no user. `time` is the
 /// member's clock, in seconds since 1970.
 pub fn observe(metrics: &str, status: Option<&StatusResponse>, time: f64) -> Observation {
@@ -60,7 +57,7 @@ fn read_status(observation: &mut Observation, status: &StatusResponse) {
     observation.size_bytes = status.db_size.try_into().unwrap_or(0);
     observation.size_in_use_bytes = status.db_size_in_use.try_into().unwrap_or(0);
     observation.quota_bytes = observation.quota_bytes.max(status.db_size_quota.try_into().unwrap_or(0));
-    observation.is_disk_full = status.errors.iter().any(|error| error.contains(DISK_FULL));
+    observation.is_disk_full = status.errors.iter().any(|error| error == proto::status::DISK_FULL);
     observation.alarms = status.errors.iter().filter_map(|error| alarm(error)).collect();
     if observation.version.is_empty() {
         observation.version.clone_from(&status.version);

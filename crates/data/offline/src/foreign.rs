@@ -97,9 +97,9 @@ fn identify(name: &str, head: &[u8]) -> Option<(&'static str, &'static str)> {
         return Some(("one of a member's raft files", "give the member's data directory"));
     }
     let is_text = head.iter().all(|byte| !byte.is_ascii_control() || b"\t\n\r\x1b".contains(byte));
-    let kind = match head.strip_prefix(b"\xef\xbb\xbf").unwrap_or(head).trim_ascii_start() {
+    let kind = match syntax::text::without_mark(head).trim_ascii_start() {
         _ if head.is_empty() => "an empty file",
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16 text, as `>` writes it in PowerShell",
+        _ if syntax::text::is_utf_16(head) => "UTF-16 text, as `>` writes it in PowerShell",
         _ if !is_text => return None,
         [b'<', ..] => "an HTML or XML document",
         [b'{', ..] => "JSON text",

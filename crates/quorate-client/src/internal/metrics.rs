@@ -75,7 +75,7 @@ fn get<'a>(
     Box::pin(async move {
         let stream = dialer.connect(connect_deadline).await?;
         let certificate = stream.peer_certificate().and_then(|certificate| CertificateInfo::of(certificate).ok());
-        let (mut requests, driver) = http1::connect(stream, drop).await.map_err(Reason::of)?;
+        let (mut requests, driver) = socket::http1::connect(stream, drop).await.map_err(Reason::of)?;
         driver.detach();
         let request = Request::get(path).header(HOST, host).body(Empty::<&[u8]>::new());
         let response = requests.send_request(request.map_err(Reason::of)?).await.map_err(Reason::of)?;
@@ -84,7 +84,7 @@ fn get<'a>(
             return Err(Reason::new(format!("{path} returned {}", response.status())));
         }
         let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
-        let body = http1::read(response.into_body(), METRICS_BYTES_MAX, None).await.map_err(Reason::of)?;
+        let body = socket::http1::read(response.into_body(), METRICS_BYTES_MAX, None).await.map_err(Reason::of)?;
         let text = String::from_utf8_lossy(&body).into_owned();
         Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)), is_waiting })
     })

@@ -3,10 +3,10 @@
 
 use crate::secure::{HTTP1, TlsContext};
 use crate::{StartError, bind, notify};
-use backoff::Backoff;
 use config::Config;
 use member::start::Wait;
 use os::threads::guarded;
+use socket::backoff::Backoff;
 use std::time::{Duration, Instant};
 use syntax::Url;
 use telemetry::logging::throttle::Throttle;

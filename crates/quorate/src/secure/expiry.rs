@@ -1,7 +1,7 @@
 //! Exports certificate expiry times as metrics, and logs warnings weeks in advance.
 
 use super::TlsContext;
-use locks::Mutex;
+use parking_lot::Mutex;
 use prometheus::IntGaugeVec;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@
 
 use crate::StartError;
 use config::{Config, Side};
-use locks::Mutex;
+use parking_lot::Mutex;
 use prometheus::IntGaugeVec;
 use proto::quoratepb::Identities;
 use std::collections::BTreeSet;

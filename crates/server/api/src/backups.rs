@@ -1,8 +1,8 @@
 //! What this member has learned about backups since its start, from its own archiver and from the reports of any.
 
-use locks::{Mutex, MutexGuard};
 use node::Handle;
 use node::events::{Event, Kind};
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use proto::quoratepb::{Archiver, Backups, LongerRetention, ReportBackupRequest};
 use std::time::{Duration, Instant, SystemTime};

@@ -2,9 +2,9 @@
 
 use crate::reads::Reads;
 use fair::Flow;
-use locks::Mutex;
 use net::Accepted;
 use node::Handle;
+use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,7 +1,7 @@
 //! The metrics of clients' requests, and the page `/metrics`.
 
-use locks::{Mutex, RwLock};
 use node::Handle;
+use parking_lot::{Mutex, RwLock};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};

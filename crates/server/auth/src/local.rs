@@ -3,7 +3,7 @@
 //! The member's users may be out of date. A token is therefore valid only at this member, and only until it applies a
 //! change of users or roles.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 use store::Index;

@@ -71,7 +71,7 @@ fn start() -> SyncSender<Weak<Job>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use locks::Mutex;
+    use parking_lot::Mutex;
     use std::cell::Cell;
     use std::thread;
 

@@ -3,7 +3,7 @@
 //! The threads limit the rate of guesses, and the answers to repeated wrong passwords are delayed. Failures never
 //! cause a correct password to be refused, so a guesser cannot lock a user out.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;

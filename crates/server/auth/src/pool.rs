@@ -1,6 +1,6 @@
 //! Threads for expensive computations. They start when they are needed, and exit when the pool is dropped.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::sync::{Arc, mpsc};
 use std::thread;
 

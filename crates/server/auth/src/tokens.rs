@@ -1,6 +1,6 @@
 //! Issues and resolves tokens of the configured kind. This file reads the clocks for all kinds.
 
-use locks::RwLock;
+use parking_lot::RwLock;
 use std::fmt;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 

@@ -13,7 +13,7 @@ use crate::flow::Flow;
 use crate::metrics::Delays;
 use crate::queue::{FairQueue, Lane, Order, Ticket};
 use foldhash::HashMap;
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
 use std::fmt;

@@ -6,7 +6,7 @@
 use crate::failure::{Failure, UNAVAILABLE};
 use bytes::{Bytes, BytesMut};
 use http2::{Config, Connection, EndStream, Event, Fields, Head, Reason, StreamId};
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;

@@ -6,14 +6,13 @@ use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
 use bytes::{Buf, Bytes, BytesMut};
 use fair::Holding;
 use fair::memory::GATEWAY_REQUESTS;
+use syntax::text::MARK;
 
 /// A buffer up to this size is kept for later objects, and does not count while it is empty.
 pub(crate) const INCOMPLETE_BYTES_MIN: usize = 64 << 10;
 
 /// The refusal of a body in the encoding that Windows PowerShell writes to files.
 pub(crate) const UTF_16: &str = "the request body is encoded in UTF-16; send it in UTF-8";
-/// The byte order mark of UTF-8, which is skipped.
-const MARK: &[u8] = "\u{feff}".as_bytes();
 
 pub(crate) struct Objects {
     received: BytesMut,

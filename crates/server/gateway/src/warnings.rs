@@ -2,8 +2,8 @@
 
 use http::Response;
 use http::header::{HeaderValue, WARNING};
-use locks::Mutex;
 use net::page::Body;
+use parking_lot::Mutex;
 use std::sync::Arc;
 
 /// The maximum number of warnings about one call.

@@ -1,6 +1,6 @@
 //! One HTTP/2 connection and all its calls, as one task.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
@@ -302,10 +302,8 @@ where
 
 impl<I, B, F> Drop for Connection<'_, I, B, F> {
     fn drop(&mut self) {
-        // A second panic, in this destructor, would abort the process.
-        if !self.shared.has_panicked() {
-            self.shared.lock().close_all();
-        }
+        // A panic may have left the state inconsistent. A second one that left this destructor would abort the process.
+        let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.shared.lock().close_all()));
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Unlike `FuturesUnordered`, it can cancel a call by its stream id, and it reuses the memory of finished calls.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;

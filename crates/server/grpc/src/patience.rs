@@ -1,8 +1,8 @@
 //! How long a connection that shuts down waits for its client.
 
 use super::shared::Shared;
-use locks::Mutex;
 use net::drain::IDLE_TIMEOUT;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 

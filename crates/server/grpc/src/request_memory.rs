@@ -12,8 +12,8 @@ use std::task::{Context, Poll, ready};
 use fair::memory::HTTP_STREAMS;
 use fair::{EXEMPT_BYTES, Flow, Grant, Holding};
 use http2::StreamId;
-use locks::Mutex;
 use net::{Tallied, Tally};
+use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep, timeout_at};
 
 use super::limits::Limits;

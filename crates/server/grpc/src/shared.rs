@@ -1,6 +1,6 @@
 //! The state that a connection shares with its calls: HTTP/2, and the unread input of each stream.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};

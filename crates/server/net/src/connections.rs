@@ -3,7 +3,7 @@
 //! A connection is *pending* until it is confirmed: a client by its handshake, a peer by the cluster id. Connections to
 //! the metrics port are never confirmed. In a full pool, a new connection replaces the oldest pending one, or waits.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::LazyLock;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, Full, combinators::BoxBody};
-use http1::SendRequest;
 use hyper::body::Incoming;
+use socket::http1::{self, SendRequest};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::dial::Dialer;

@@ -12,7 +12,7 @@
 //! An inline poll must never wait. A connection that another thread is polling, or that has more work, is left to its
 //! task. A client's connection is polled only by a thread that holds neither Core nor Store.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::pin::Pin;

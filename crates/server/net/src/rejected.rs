@@ -1,7 +1,7 @@
 //! Logs connections that are rejected before their first request.
 
 use crate::origin::AddressMismatch;
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::error::Error;
 use std::io;

@@ -11,8 +11,8 @@ mod writer;
 pub use proto::quoratepb::recorded_event::Kind;
 pub(crate) use writer::Writer;
 
-use locks::{Condvar, Mutex};
 use member::ids::{MemberId, Term};
+use parking_lot::{Condvar, Mutex};
 use proto::quoratepb::RecordedEvent;
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};

@@ -4,8 +4,8 @@
 //! field marks one that has found no damage. No decision may depend on the file, because an operator may delete it.
 
 use disk::{Disk, OpenMode};
-use locks::Mutex;
 use member::Fault;
+use parking_lot::Mutex;
 use std::io;
 use std::time::SystemTime;
 

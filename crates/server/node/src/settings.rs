@@ -1,8 +1,8 @@
 //! The settings of a running member.
 
 use crate::repairs::Repairs;
-use locks::Mutex;
 use member::ids::MemberId;
+use parking_lot::Mutex;
 use proto::quoratepb::KeptCopies;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,7 @@ pub struct Settings {
     /// The certificates at its ports. Store adds the revocations of the replicated state.
     pub certificates: Arc<tls::Register>,
     /// The part of an observation that follows from the member's own authorities.
-    pub own_identity: Arc<locks::Mutex<proto::quoratepb::Identities>>,
+    pub own_identity: Arc<parking_lot::Mutex<proto::quoratepb::Identities>>,
     /// Whether clients may see what belongs to the whole process: its command line, slow requests and warnings.
     pub shows_process: bool,
     /// `--enable-pprof`

@@ -10,9 +10,9 @@
 //! Sending never blocks. Without a stream, a message uses the pipeline. If its queue is full, it is dropped and raft is
 //! notified.
 
-use locks::Mutex;
 use member::core::Process;
 use member::ids::{MemberId, Term};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};

@@ -1,9 +1,9 @@
 //! The members whose raft messages are accepted during a first start. `first_start_check` explains why.
 
-use locks::Mutex;
 use member::first_start::{Answer, Check, Needs};
 use member::history::HistorySummary;
 use member::ids::MemberId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use store::roster::Member;

@@ -1,7 +1,7 @@
 //! The record of the peers that have shown another history: in an answer at their listed URL, or only in a call.
 
-use locks::Mutex;
 use member::ids::MemberId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

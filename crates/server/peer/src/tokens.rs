@@ -1,6 +1,6 @@
 //! The random tokens by which a member recognises its own requests (`proof`).
 
-use locks::Mutex;
+use parking_lot::Mutex;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use http::HeaderMap;

@@ -1,6 +1,6 @@
 //! The state that all tasks of the peer transport share, and the delivery of received messages to raft.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use entries::{Entries, Entry, Keys, STALE_MAX};
 use flights::Flights;
 use grpc::{Metadata, Status};
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest};

@@ -4,7 +4,7 @@
 //! connections. Its other calls use its own, where they wait only for each other.
 
 use grpc::{Code, Metadata, Status};
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use quorate_client::internal::relay::{Kind, Route};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;

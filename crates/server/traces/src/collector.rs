@@ -1,12 +1,12 @@
 //! Sends batches of spans to the collector, on the thread of the SDK's batch processor. A batch that fails is dropped.
 
 use hyper_util::rt::TokioIo;
-use locks::Mutex;
 use net::Dialer;
 use opentelemetry_otlp::{WithExportConfig, WithTonicConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
+use parking_lot::Mutex;
 use std::io;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};

@@ -12,7 +12,7 @@
 use crate::provider::is_enabled;
 use crate::span::{self, Open};
 use foldhash::HashMap;
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};

@@ -3,7 +3,7 @@
 //! The list is global, because the signal handler and the panic hook need it. In a release build a panic aborts without
 //! running destructors. Processes are killed only through their handles.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,15 +1,13 @@
-//! The command line.
+//! The command line of `chaos faults`.
 
 use crate::columns::Column;
 use crate::faults;
 use crate::rows::{self, Row};
-use clap::Parser;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 /// The options of a run.
-#[derive(Clone, Debug, Parser)]
-#[command(name = "chaos", about = "Real processes of etcd under real faults", disable_version_flag = true)]
+#[derive(Clone, Debug, clap::Parser)]
 pub struct Arguments {
     /// The program under test
     #[arg(long)]

@@ -1,4 +1,5 @@
-//! `chaos` injects faults into real etcd processes and checks their guarantees.
+//! `chaos` checks the guarantees of real processes: in a long [`soak`], while they [`migrate`] from etcd and back, and
+//! under injected faults. The faults need root, and have these parts:
 //!
 //! ```text
 //!   runner                            starts each round in its own namespaces
@@ -34,38 +35,59 @@ mod isolation;
 mod load;
 mod member;
 mod membership;
+mod migrate;
 mod netns;
 mod network;
 mod prerequisites;
 mod quiesce;
 mod recorder;
+mod retry;
 mod rows;
 mod run;
 mod runner;
 mod schedule;
 mod setup;
+mod soak;
 
 use anyhow::Result;
 use arguments::Arguments;
 use clap::Parser;
 use std::process::ExitCode;
 
+#[derive(Parser)]
+#[command(name = "chaos", about = "Checks the guarantees of real processes")]
+enum Mode {
+    /// Injects faults under load
+    Faults(Box<Arguments>),
+    /// Runs three members under a steady load, and checks that their use of resources stays flat
+    Soak(soak::Arguments),
+    /// Moves clusters of the real etcd to Quorate and back
+    Migrate(migrate::Arguments),
+}
+
 fn main() -> Result<ExitCode> {
-    let arguments = Arguments::parse();
+    match Mode::parse() {
+        Mode::Faults(arguments) => inject_faults(&arguments),
+        Mode::Soak(arguments) => soak::run(arguments).map(|()| ExitCode::SUCCESS),
+        Mode::Migrate(arguments) => migrate::run(arguments).map(|()| ExitCode::SUCCESS),
+    }
+}
+
+fn inject_faults(arguments: &Arguments) -> Result<ExitCode> {
     if let Some(row) = &arguments.measure {
-        return availability::measure(&arguments, row);
+        return availability::measure(arguments, row);
     }
     if let Some(real_etcd) = &arguments.table {
-        return availability::compare(&arguments, real_etcd);
+        return availability::compare(arguments, real_etcd);
     }
     if let Some(column) = arguments.measure_column {
-        return clients::measure(&arguments, column);
+        return clients::measure(arguments, column);
     }
     if let Some(real_etcd) = &arguments.clients {
-        return clients::compare(&arguments, real_etcd);
+        return clients::compare(arguments, real_etcd);
     }
     match arguments.round_seconds {
-        Some(seconds) => run::one_round(&arguments, seconds),
-        None => runner::rounds(&arguments),
+        Some(seconds) => run::one_round(arguments, seconds),
+        None => runner::rounds(arguments),
     }
 }

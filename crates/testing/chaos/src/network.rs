@@ -15,7 +15,7 @@ mod reset;
 use crate::effect::EffectCounter;
 use anyhow::{Context, Result};
 use fastrand::Rng;
-use locks::RwLock;
+use parking_lot::RwLock;
 use reset::ResetPackets;
 use std::collections::BinaryHeap;
 use std::net::Ipv4Addr;

@@ -1,7 +1,7 @@
 //! Records the history of all clients, and provides their clock.
 
 use crate::history::{History, Nanos, Op, Outcome, Request, WatchRecord};
-use locks::Mutex;
+use parking_lot::Mutex;
 use proto::etcdserverpb::WatchResponse;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};

@@ -104,7 +104,7 @@ fn unshare() -> Command {
 /// The command that runs this program in new namespaces, to test `program`.
 pub fn child(program: &Path, directory: &Path) -> Result<Command> {
     let mut command = unshare();
-    command.arg(std::env::current_exe()?);
+    command.arg(std::env::current_exe()?).arg("faults");
     command.arg("--etcd").arg(fs::canonicalize(program).context("cannot find the program under test")?);
     command.arg("--directory").arg(fs::canonicalize(directory)?);
     Ok(command)

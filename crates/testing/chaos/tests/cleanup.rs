@@ -16,7 +16,7 @@ fn idle(directory: &Path) -> PathBuf {
 
 fn run(directory: &Path) -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_chaos"));
-    command.arg("--etcd").arg(directory.join("idle")).arg("--directory").arg(directory.join("runs"));
+    command.args(["faults", "--etcd"]).arg(directory.join("idle")).arg("--directory").arg(directory.join("runs"));
     command.args(["--seed", "1", "--members", "3", "--minutes", "1"]);
     Process::spawn_logged(&mut command, &directory.join("chaos.log")).unwrap()
 }

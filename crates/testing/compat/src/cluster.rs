@@ -1,9 +1,10 @@
-//! A cluster of Quorate and etcd processes. Dropping it kills them and removes their directory.
+//! The members and the proxy of one side.
 
 use crate::lane::{Kind, Lane, Proxied};
 use anyhow::Result;
 use std::path::{Path, PathBuf};
-use testkit::{Member, Ports, Release, STABLE};
+use std::sync::atomic::{AtomicU32, Ordering};
+use testkit::{Cluster, Member, Release, STABLE};
 
 /// The paths of the two programs.
 #[derive(Clone, Debug)]
@@ -16,79 +17,46 @@ pub struct Programs {
     pub release: Release,
 }
 
-/// Members that form one cluster.
-pub struct Cluster {
-    /// The members, whether they run or not.
-    pub members: Vec<Member>,
-    /// The gRPC proxy of a single member.
-    pub proxy: Option<Member>,
-    directory: PathBuf,
-    _ports: Ports,
-}
+/// Starts a cluster, and the gRPC proxy of a single member if the lane has one. `ours` selects the members that run
+/// Quorate.
+pub fn start(programs: &Programs, scratch: &Path, ours: &[bool], lane: Lane) -> Result<(Cluster, Option<Member>)> {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    let token = format!("quorate-compat-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+    let directory = scratch.join(&token);
+    std::fs::create_dir_all(&directory)?;
 
-impl Cluster {
-    /// Starts a cluster. `ours` selects the members that run Quorate.
-    pub fn start(programs: &Programs, scratch: &Path, ours: &[bool], lane: Lane) -> Result<Cluster> {
-        let ports = Ports::reserve();
-        let token = format!("quorate-compat-{}-{}", std::process::id(), ports.port(0));
-        let directory = scratch.join(&token);
-        std::fs::create_dir_all(&directory)?;
-        let chosen = ours.iter().map(|&ours| if ours { &programs.ours } else { &programs.real });
-        let mut members = Member::initial_members(chosen.cloned().collect(), &directory, &ports, None);
-        for (member, &ours) in members.iter_mut().zip(ours) {
-            member.flags(&["--log-level", "warn", "--initial-cluster-token", &token]);
-            member.flags(&["--max-request-bytes", &lane.limits.request_bytes.to_string()]);
-            member.flags(&["--max-txn-ops", &lane.limits.txn_ops.to_string()]);
-            // A single member cannot lose its leadership, and mixed lanes wait for elections. Both keep the defaults.
-            if lane.kind == Kind::Three {
-                member.flags(&STABLE);
-            }
-            if ours {
-                // Each notification is compared as the answer to one request.
-                member.flags(&["--watch-eager-progress=false"]);
-            } else {
-                member.disable_syncs();
-            }
+    let chosen = ours.iter().map(|&ours| if ours { &programs.ours } else { &programs.real });
+    let mut cluster = Cluster::with_defaults(chosen.cloned().collect(), directory, None);
+    for (member, &ours) in cluster.members.iter_mut().zip(ours) {
+        member.flags(&["--log-level", "warn", "--initial-cluster-token", &token]);
+        member.flags(&["--max-request-bytes", &lane.limits.request_bytes.to_string()]);
+        member.flags(&["--max-txn-ops", &lane.limits.txn_ops.to_string()]);
+        // A single member cannot lose its leadership, and mixed lanes wait for elections. Both keep the defaults.
+        if lane.kind == Kind::Three {
+            member.flags(&STABLE);
         }
-        let has_proxy = lane.proxied.is_some_and(|proxied| ours[0] || proxied == Proxied::Both);
-        let proxy = has_proxy.then(|| {
-            let (program, endpoints) = (members[0].program.clone(), [members[0].endpoint()]);
-            let mut proxy = Member::proxy("grpc-proxy", program, &directory, ports.port(2), &endpoints);
-            // The member's limit is under test.
-            proxy.flags(&["--max-send-bytes", "4194304"]);
-            proxy
-        });
-        let mut cluster = Cluster { members, proxy, directory, _ports: ports };
-        cluster.restart()?;
-        cluster.proxy.iter_mut().try_for_each(Member::try_start)?;
-        Ok(cluster)
+        if ours {
+            // Each notification is compared as the answer to one request.
+            member.flags(&["--watch-eager-progress=false"]);
+        } else {
+            member.disable_syncs();
+        }
     }
+    cluster.start_all();
 
-    /// Starts all members that are not running.
-    pub fn restart(&mut self) -> Result<()> {
-        Ok(self.members.iter_mut().filter(|member| !member.is_running()).try_for_each(Member::try_start)?)
+    if !lane.proxied.is_some_and(|proxied| ours[0] || proxied == Proxied::Both) {
+        return Ok((cluster, None));
     }
-
-    /// The number of members.
-    pub fn len(&self) -> usize {
-        self.members.len()
-    }
-
-    /// Whether a member was started and not killed.
-    pub fn is_running(&self, at: usize) -> bool {
-        self.members[at].is_running()
-    }
-
-    /// Describes a member that has exited unexpectedly.
-    pub fn ended(&mut self) -> Option<String> {
-        self.members.iter_mut().chain(&mut self.proxy).find_map(Member::describe_exit)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.proxy = None;
-        self.members.clear();
-        let _ = std::fs::remove_dir_all(&self.directory);
-    }
+    let member = &cluster.members[0];
+    let mut proxy = Member::proxy(
+        "grpc-proxy",
+        member.program.clone(),
+        &cluster.directory,
+        cluster.ports.port(2),
+        &[member.endpoint()],
+    );
+    // The member's limit is under test.
+    proxy.flags(&["--max-send-bytes", "4194304"]);
+    proxy.try_start()?;
+    Ok((cluster, Some(proxy)))
 }

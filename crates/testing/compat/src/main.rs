@@ -23,7 +23,7 @@ use clap::Parser;
 use cluster::Programs;
 use futures_util::future::join_all;
 use lane::{Lane, Proxied};
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};

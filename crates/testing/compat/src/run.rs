@@ -73,7 +73,7 @@ pub async fn run(programs: &Programs, scratch: &Path, lane: Lane, steps: &[Step]
     };
     let mut pair = Pair { real: real?, ours: ours?, requests: 0, events: 0, lane };
     let ended = pair.run_steps(steps).await;
-    let died = pair.real.cluster.ended().into_iter().chain(pair.ours.cluster.ended()).next();
+    let died = pair.real.ended().into_iter().chain(pair.ours.ended()).next();
     let (mut mismatch, mut interrupted) = (None, None);
     match ended {
         Ok(()) => {}
@@ -149,7 +149,7 @@ impl Pair {
                 self.ours.ready().await.map(|_| ()).map_err(|error| Stop::Mismatch(at, format!("{error:#}")))
             }
             Step::Restart => {
-                self.ours.cluster.restart().map_err(|error| Stop::Mismatch(at, format!("{error:#}")))?;
+                self.ours.cluster.start_all();
                 self.ours.ready().await.map(|_| ()).map_err(|error| Stop::Mismatch(at, format!("{error:#}")))
             }
         }
@@ -301,7 +301,7 @@ fn batches_differ(real: &Response, ours: &Response) -> bool {
 type Watched = Result<Vec<WatchResponse>, String>;
 
 async fn watch(side: &mut Side, through: usize, request: &Request) -> Watched {
-    if side.cluster.len() > 1 {
+    if side.cluster.members.len() > 1 {
         side.catch_up(through).await.map_err(|status| status.to_string())?;
     }
     let now = (side.symbols.current, side.symbols.compacted);

@@ -1,6 +1,6 @@
 //! One side of the comparison: its processes, connections, watch streams and symbol values.
 
-use crate::cluster::{Cluster, Programs};
+use crate::cluster::{self, Programs};
 use crate::lane::Lane;
 use crate::request::{Request, Symbols};
 use crate::response::Response;
@@ -18,13 +18,16 @@ use proto::etcdserverpb::{
 use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::grpc::ready;
+use testkit::{Cluster, Member};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
 
 /// One side.
 pub struct Side {
-    /// Its processes.
+    /// Declared before the cluster, so that it stops before their directory is removed.
+    proxy: Option<Member>,
+    /// Its members.
     pub cluster: Cluster,
     channels: Vec<Channel>,
     /// The values of symbols on this side.
@@ -99,16 +102,18 @@ async fn grant_and_revoke(channel: &Channel, request: LeaseGrantRequest) -> Resu
 impl Side {
     /// A fresh cluster that has a leader.
     pub async fn start(programs: &Programs, scratch: &Path, ours: &[bool], lane: Lane) -> Result<Side> {
-        let cluster = Cluster::start(programs, scratch, ours, lane)?;
-        let channels = cluster
-            .members
-            .iter()
-            .map(|member| testkit::grpc::channel(cluster.proxy.as_ref().unwrap_or(member)))
-            .collect();
+        let (cluster, proxy) = cluster::start(programs, scratch, ours, lane)?;
+        let channels =
+            cluster.members.iter().map(|member| testkit::grpc::channel(proxy.as_ref().unwrap_or(member))).collect();
         let symbols = Symbols::new(programs.release);
-        let mut side = Side { cluster, channels, symbols, streams: Streams::default() };
+        let mut side = Side { proxy, cluster, channels, symbols, streams: Streams::default() };
         side.ready().await?;
         Ok(side)
+    }
+
+    /// Describes a process that has exited unexpectedly.
+    pub fn ended(&mut self) -> Option<String> {
+        self.cluster.describe_exit().or_else(|| self.proxy.as_mut()?.describe_exit())
     }
 
     /// Waits until all running members agree on a leader and serve reads. Returns the leader.
@@ -118,7 +123,7 @@ impl Side {
             if let Some(leader) = self.agreed().await {
                 return Ok(leader);
             }
-            if let Some(ended) = self.cluster.ended() {
+            if let Some(ended) = self.ended() {
                 bail!("{ended}");
             }
             if Instant::now() > deadline {
@@ -130,7 +135,7 @@ impl Side {
 
     async fn agreed(&self) -> Option<usize> {
         let (mut leader, mut leader_id) = (None, None);
-        for at in (0..self.cluster.len()).filter(|&at| self.cluster.is_running(at)) {
+        for at in (0..self.cluster.members.len()).filter(|&at| self.cluster.members[at].is_running()) {
             let status = self.status(at).await?;
             if status.leader == 0 || *leader_id.get_or_insert(status.leader) != status.leader {
                 return None;
@@ -150,8 +155,8 @@ impl Side {
 
     /// This member if it is running, otherwise the next one that is.
     pub fn running(&self, at: usize) -> usize {
-        let count = self.cluster.len();
-        (0..count).map(|offset| (at + offset) % count).find(|&at| self.cluster.is_running(at)).unwrap_or(0)
+        let count = self.cluster.members.len();
+        (0..count).map(|offset| (at + offset) % count).find(|&at| self.cluster.members[at].is_running()).unwrap_or(0)
     }
 
     /// The connection to a member.
@@ -173,7 +178,7 @@ impl Side {
     /// Sends a request and waits for the response.
     pub async fn call(&self, at: usize, request: &Request) -> Response {
         let at = self.running(at);
-        if self.cluster.len() > 1
+        if self.cluster.members.len() > 1
             && request.is_local()
             && let Err(status) = self.catch_up(at).await
         {
@@ -212,7 +217,7 @@ impl Side {
     /// The hash at `revision` and the compacted revision of each running member.
     pub async fn hashes(&self, revision: i64) -> Result<Vec<(u32, i64)>> {
         let mut hashes = Vec::new();
-        for at in (0..self.cluster.len()).filter(|&at| self.cluster.is_running(at)) {
+        for at in (0..self.cluster.members.len()).filter(|&at| self.cluster.members[at].is_running()) {
             self.catch_up(at).await.context("a member cannot be read")?;
             let request = HashKvRequest { revision };
             let hash: HashKvResponse = unary(&self.channels[at], "/etcdserverpb.Maintenance/HashKV", request).await?;
@@ -223,7 +228,7 @@ impl Side {
 
     /// Transfers leadership to this member.
     pub async fn lead(&mut self, at: usize) -> Result<()> {
-        let at = at % self.cluster.len();
+        let at = at % self.cluster.members.len();
         let now = self.ready().await?;
         if now == at {
             return Ok(());

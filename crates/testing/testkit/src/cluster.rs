@@ -11,7 +11,7 @@ use crate::ports::Ports;
 use crate::programs::our_program;
 use crate::wait::{TIMEOUT, until};
 use proto::etcdserverpb::MemberListRequest;
-use quorate_client::{Client, Config};
+use quorate_client::{Client, Config, Tls};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -37,6 +37,8 @@ pub struct Cluster {
     pub members: Vec<Member>,
     /// The block from which each founding member has taken two ports.
     pub ports: Ports,
+    /// The directory stays when the cluster is dropped.
+    pub keeps_directory: bool,
 }
 
 impl Cluster {
@@ -48,17 +50,27 @@ impl Cluster {
 
     /// A cluster whose members may be different programs.
     pub fn plan_of(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> Cluster {
-        let ports = Ports::reserve();
-        let directory = new_directory(title);
         let timing = if programs.len() == 1 { ELECTIONS } else { STABLE };
-        let mut members = Member::initial_members(programs, &directory, &ports, None);
-        for member in &mut members {
+        let mut cluster = Cluster::with_defaults(programs, new_directory(title), None);
+        for member in &mut cluster.members {
             member.disable_syncs();
             member.flags(&["--initial-cluster-token", title]);
             member.flags(&timing);
             member.flags(flags);
         }
-        Cluster { directory, members, ports }
+        cluster
+    }
+
+    /// A cluster in this directory, whose members have only the flags for their names and addresses.
+    pub fn with_defaults(programs: Vec<PathBuf>, directory: PathBuf, tls: Option<&Tls>) -> Cluster {
+        let ports = Ports::reserve();
+        let members = Member::initial_members(programs, &directory, &ports, tls);
+        Cluster { directory, members, ports, keeps_directory: false }
+    }
+
+    /// Describes a member that has exited by itself.
+    pub fn describe_exit(&mut self) -> Option<String> {
+        self.members.iter_mut().find_map(Member::describe_exit)
     }
 
     /// Starts a cluster and waits until all members agree on a leader.
@@ -238,7 +250,9 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.crash_all();
-            let _ = std::fs::remove_dir_all(&self.directory);
+            if !self.keeps_directory {
+                let _ = std::fs::remove_dir_all(&self.directory);
+            }
             return;
         }
         for member in &mut self.members {

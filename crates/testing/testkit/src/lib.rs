@@ -1,4 +1,4 @@
-//! What tests and test tools share: one launcher for Quorate and etcd, ports, certificates, clients and waiting.
+//! What tests and test tools share: one launcher, cluster, ledger and relay, and ports, certificates and waiting.
 //!
 //! Functions for tests panic on failure. Those that `bench`, `chaos` and `compat` use return errors. No shipped program
 //! depends on this crate.
@@ -17,6 +17,7 @@ pub mod http1;
 pub mod http2;
 pub mod http2_frames;
 mod keys;
+pub mod ledger;
 pub mod load;
 pub mod log;
 pub mod manual;
@@ -27,7 +28,9 @@ pub mod peer_port;
 mod ports;
 mod process;
 mod programs;
+pub mod relay;
 mod release;
+mod requests;
 mod seccomp;
 mod slow_disk;
 pub mod small_disk;
@@ -46,5 +49,6 @@ pub use ports::Ports;
 pub use process::Process;
 pub use programs::{etcd_3_5, etcd_3_5_newest, etcd_3_6, etcd_3_7, our_program, ours, released};
 pub use release::Release;
+pub use requests::{get_request, grant_lease, put, put_eventually, put_leased, put_request};
 pub use slow_disk::SlowDisk;
 pub use wait::{POLL, TIMEOUT, assert_in_time, in_time, poll, until, within};

@@ -1,18 +1,19 @@
 //! Writers that record their acknowledged writes, and the check that each of these exists at its acknowledged revision.
 
 use crate::cluster::Cluster;
+use crate::ledger::{Ledger, Write};
+use crate::requests::put_request;
 use crate::wait::TIMEOUT;
-use proto::etcdserverpb::{PutRequest, RangeRequest};
+use bytes::Bytes;
+use proto::etcdserverpb::RangeRequest;
 use quorate_client::range::prefix_end;
 use quorate_client::{Client, Config};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 
-/// The timeout of one write.
+/// The timeout of one write, unless the caller makes the clients.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a write that failed.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -22,10 +23,15 @@ pub type Acknowledged = BTreeMap<String, i64>;
 
 /// Running writers.
 pub struct Load {
-    acknowledged: Arc<Mutex<Acknowledged>>,
-    count: watch::Sender<usize>,
-    stop: Arc<AtomicBool>,
-    writers: Vec<JoinHandle<()>>,
+    state: watch::Sender<State>,
+    writers: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct State {
+    acknowledged: Acknowledged,
+    errors: Vec<String>,
+    is_stopped: bool,
 }
 
 impl Load {
@@ -39,73 +45,71 @@ impl Load {
     /// Like [`Load::start`], with these settings of the clients, and a pause after each write.
     pub fn paced(mut config: Config, title: &str, writers: usize, pause: Duration) -> Load {
         config.timeout = Some(WRITE_TIMEOUT);
-        let mut load = Load {
-            acknowledged: Arc::default(),
-            count: watch::Sender::new(0),
-            stop: Arc::default(),
-            writers: Vec::new(),
-        };
-        for writer in 0..writers {
-            let client = Client::new(config.clone()).expect("the endpoints are well-formed");
-            let (acknowledged, count, stop) = (load.acknowledged.clone(), load.count.clone(), load.stop.clone());
-            let prefix = format!("{title}/{writer}");
-            load.writers.push(tokio::spawn(write(client, prefix, pause, acknowledged, count, stop)));
+        let clients = (0..writers).map(|_| Client::new(config.clone()).expect("the endpoints are well-formed"));
+        Load::through(clients, title, pause)
+    }
+
+    /// Starts one writer for each client.
+    pub fn through(clients: impl IntoIterator<Item = Client>, title: &str, pause: Duration) -> Load {
+        let mut load = Load { state: watch::Sender::default(), writers: JoinSet::new() };
+        for (writer, client) in clients.into_iter().enumerate() {
+            load.writers.spawn(write(client, format!("{title}/{writer}"), pause, load.state.clone()));
         }
         load
     }
 
     /// Writes acknowledged so far.
     pub fn count(&self) -> usize {
-        *self.count.borrow()
+        self.state.borrow().acknowledged.len()
     }
 
     /// Waits for `more` additional acknowledged writes.
     pub async fn wait_for_writes(&self, more: usize) {
         let wanted = self.count() + more;
-        let mut counts = self.count.subscribe();
-        let reached = tokio::time::timeout(TIMEOUT, counts.wait_for(|count| *count >= wanted)).await;
+        let mut state = self.state.subscribe();
+        let reached = tokio::time::timeout(TIMEOUT, state.wait_for(|state| state.acknowledged.len() >= wanted)).await;
         assert!(reached.is_ok(), "timed out after {TIMEOUT:?} waiting for {more} acknowledged writes");
     }
 
     /// A copy of the writes acknowledged so far.
     pub fn so_far(&self) -> Acknowledged {
-        self.acknowledged.lock().expect("no writer panics").clone()
+        self.state.borrow().acknowledged.clone()
     }
 
     /// Stops the writers and returns their acknowledged writes.
     pub async fn stop(self) -> Acknowledged {
-        self.stop.store(true, Ordering::Relaxed);
-        for writer in self.writers {
-            writer.await.expect("a writer does not panic");
-        }
-        std::mem::take(&mut *self.acknowledged.lock().expect("no writer panics"))
+        self.stop_with_errors().await.0
+    }
+
+    /// Like [`Load::stop`]. Also returns the error of each write that has failed.
+    pub async fn stop_with_errors(self) -> (Acknowledged, Vec<String>) {
+        self.state.send_modify(|state| state.is_stopped = true);
+        self.writers.join_all().await;
+
+        let State { acknowledged, errors, .. } = self.state.send_replace(State::default());
+        (acknowledged, errors)
     }
 }
 
-async fn write(
-    client: Client,
-    prefix: String,
-    pause: Duration,
-    acknowledged: Arc<Mutex<Acknowledged>>,
-    count: watch::Sender<usize>,
-    stop: Arc<AtomicBool>,
-) {
+async fn write(client: Client, prefix: String, pause: Duration, state: watch::Sender<State>) {
     let mut number = 0;
-    while !stop.load(Ordering::Relaxed) {
+    while !state.borrow().is_stopped {
         // Every attempt uses a new key, because a failed write may or may not have been applied.
         let key = format!("{prefix}/{number:08}");
         number += 1;
-        let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };
-        match client.put(put).await {
+
+        match client.put(put_request(&key, &key)).await {
             Ok(response) => {
                 let revision = response.header.expect("a put has a header").revision;
-                acknowledged.lock().expect("no writer panics").insert(key, revision);
-                count.send_modify(|count| *count += 1);
+                state.send_modify(|state| _ = state.acknowledged.insert(key, revision));
                 if !pause.is_zero() {
                     tokio::time::sleep(pause).await;
                 }
             }
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(error) => {
+                state.send_modify(|state| state.errors.push(error.to_string()));
+                tokio::time::sleep(PAUSE).await;
+            }
         }
     }
 }
@@ -126,16 +130,10 @@ pub async fn expect_since(client: &Client, title: &str, acknowledged: &Acknowled
         ..RangeRequest::default()
     };
     let found = client.range(range).await.expect("a range is answered");
-    let found: BTreeMap<String, (String, i64)> = found
-        .kvs
-        .into_iter()
-        .map(|kv| {
-            let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("writers write text");
-            (text(&kv.key), (text(&kv.value), kv.mod_revision))
-        })
-        .collect();
-    for (key, revision) in acknowledged.iter().filter(|(_, revision)| **revision > seen) {
-        let stored = found.get(key).unwrap_or_else(|| panic!("{key}, acknowledged at revision {revision}, is lost"));
-        assert_eq!(stored, &(key.clone(), *revision), "{key} differs from the acknowledged write");
+    let ledger = Ledger::of_list(found.kvs, found.header.expect("a header").revision);
+
+    for (key, &revision) in acknowledged.iter().filter(|(_, revision)| **revision > seen) {
+        let key = Bytes::from(key.clone());
+        ledger.expect(&Write { revision, value: Some(key.clone()), key }).expect("an acknowledged write is stored");
     }
 }

@@ -44,12 +44,11 @@ const ALLOWED: &[(&str, &str)] = &[
     ("quorate", "api v2 config node peer fair net telemetry quorate-client offline member store disk proto"),
     ("archive", "quorate-client offline store bolt proto"),
     ("past", "changes archive quorate-client proto"),
-    ("namespace", "past changes archive quorate-client proto"),
     ("provision", "archive inspect offline quorate-client proto"),
     ("rollout", "provision archive config peer net telemetry inspect offline member proto"),
     ("cmdline", "inspect quorate-client proto"),
     ("etcdutl", "cmdline rollout provision past changes archive inspect quorate-client offline"),
-    ("etcdctl", "etcdutl cmdline config namespace past changes archive inspect offline quorate-client proto"),
+    ("etcdctl", "etcdutl cmdline config past changes archive inspect offline quorate-client proto"),
     (
         "etcd",
         "quorate api config node traces net telemetry etcdctl etcdutl cmdline quorate-client member disk proxy grpc \
@@ -63,8 +62,6 @@ const ALLOWED: &[(&str, &str)] = &[
     ("bench", "quorate-client proto testkit"),
     ("compat", "quorate-client proto testkit"),
     ("chaos", "quorate-client proto sim testkit"),
-    ("soak", "quorate-client proto testkit"),
-    ("migrate", "quorate-client proto testkit"),
     ("fuzz", "archive etcd config peer gateway auth fair net member store raft disk bolt proto testkit"),
     ("packager", "syntax"),
     ("protogen", ""),

@@ -2,14 +2,21 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use hyper::header::{HOST, PROXY_AUTHORIZATION};
 use hyper::{Request, Uri};
+use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
 use quorate_client::Tls;
 use quorate_client::internal::Connector;
-use socket::Socket;
+use socket::{Socket, http1};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -18,11 +25,12 @@ use crate::Error;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+#[derive(Clone)]
 pub struct Dialer {
     tls: Tls,
     timeout: Duration,
     /// Only HTTPS goes through a proxy. The keys of an instance come over HTTP, and must not leave the machine.
-    proxies: Matcher,
+    proxies: Arc<Matcher>,
 }
 
 impl Dialer {
@@ -38,11 +46,12 @@ impl Dialer {
             let own = format!("{}PROXY_URL", variables.prefix);
             Error::Argument(format!("the proxy in {own} or HTTPS_PROXY must be a URL such as http://proxy:3128"))
         })?;
-        Ok(Dialer { tls, timeout: variables.period("CONNECT_TIMEOUT")?.unwrap_or(CONNECT_TIMEOUT), proxies })
+        let timeout = variables.period("CONNECT_TIMEOUT")?.unwrap_or(CONNECT_TIMEOUT);
+        Ok(Dialer { tls, timeout, proxies: Arc::new(proxies) })
     }
 
     /// `endpoint` has a scheme, a host and a port.
-    pub async fn connect(&self, endpoint: &str) -> io::Result<tls::Stream> {
+    async fn connect(&self, endpoint: &str) -> io::Result<tls::Stream> {
         let connector = Connector::new(endpoint, Some(&self.tls), self.timeout).map_err(io::Error::other)?;
         let Some(proxy) = self.proxies.intercept(&endpoint.parse::<Uri>().map_err(io::Error::other)?) else {
             return connector.connect().await.map_err(io::Error::other);
@@ -52,6 +61,61 @@ impl Dialer {
             io::Error::other(format!("the proxy {} has failed: {error}. Check HTTPS_PROXY and NO_PROXY", proxy.uri()))
         })?;
         connector.secure(Socket::Tcp(stream)).await.map_err(io::Error::other)
+    }
+}
+
+impl tower_service::Service<Uri> for Dialer {
+    type Response = TokioIo<Dialled>;
+    type Error = io::Error;
+    type Future = BoxFuture<'static, io::Result<TokioIo<Dialled>>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let dialer = self.clone();
+        Box::pin(async move {
+            let scheme = uri.scheme_str().unwrap_or_default();
+            let endpoint = format!("{scheme}://{}:{}", uri.host().unwrap_or_default(), port(&uri)?);
+            match dialer.connect(&endpoint).await {
+                Ok(stream) => Ok(TokioIo::new(Dialled(stream))),
+                Err(error) => Err(io::Error::other(format!("{endpoint}: {error}"))),
+            }
+        })
+    }
+}
+
+/// A stream for which this crate may implement [`Connection`].
+pub struct Dialled(tls::Stream);
+
+impl Connection for Dialled {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+impl AsyncRead for Dialled {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for Dialled {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
     }
 }
 

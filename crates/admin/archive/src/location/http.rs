@@ -5,18 +5,20 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
-use backoff::Backoff;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use http1::{BodyError, SendRequest};
-use hyper::header::{HOST, HeaderValue};
-use hyper::{Method, Response, Uri};
-use locks::Mutex;
+use hyper::{Method, Response};
+use hyper_util::client::legacy::connect::capture_connection;
+use hyper_util::client::legacy::{self, Client};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
     HttpService,
 };
+use parking_lot::Mutex;
+use socket::backoff::Backoff;
+use socket::http1::{self, BodyError};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::checksum::Checksums;
@@ -38,36 +40,39 @@ const PATIENCE: Duration = Duration::from_secs(5 * 60);
 const BACKOFF: Backoff = Backoff { min: Duration::from_millis(100), max: Duration::from_secs(3) };
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A pool of connections. It has at most as many as there were concurrent requests.
+/// A client whose clones share their connections.
 #[derive(Clone)]
 pub struct Http(Arc<Pool>);
 
 struct Pool {
     checksums: OnceLock<Checksums>,
-    dialer: Dialer,
+    client: Client<Dialer, HttpRequestBody>,
     /// The limit of a whole request.
     timeout: Duration,
     silence_max: Duration,
-    idle: Mutex<Vec<Connection>>,
     has_answered: AtomicBool,
     /// Set for a reader.
     warn: OnceLock<Report>,
     warned_at: Mutex<Option<Instant>>,
 }
 
-struct Connection {
-    endpoint: String,
-    requests: SendRequest<HttpRequestBody>,
-    used: Instant,
-}
-
 impl Http {
     pub fn new(variables: &Variables) -> Result<Http, Error> {
-        let (dialer, timeout) = (Dialer::new(variables)?, variables.period("TIMEOUT")?);
+        let dialer = Dialer::new(variables)?;
+        let timeout = variables.period("TIMEOUT")?;
         let silence_max = variables.period("READ_TIMEOUT")?.or(timeout).unwrap_or(SILENCE_MAX);
-        let (timeout, (checksums, idle, has_answered, warn, warned_at)) =
-            (timeout.unwrap_or(Duration::MAX), Default::default());
-        Ok(Http(Arc::new(Pool { checksums, dialer, timeout, silence_max, idle, has_answered, warn, warned_at })))
+
+        let mut builder = Client::builder(TokioExecutor::new());
+        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_MAX);
+        Ok(Http(Arc::new(Pool {
+            checksums: OnceLock::new(),
+            client: builder.build(dialer),
+            timeout: timeout.unwrap_or(Duration::MAX),
+            silence_max,
+            has_answered: AtomicBool::new(false),
+            warn: OnceLock::new(),
+            warned_at: Mutex::new(None),
+        })))
     }
 
     pub fn add_checksums(&self, checksums: Checksums) {
@@ -81,50 +86,35 @@ impl Http {
 }
 
 impl Pool {
-    async fn connection(&self, endpoint: String) -> Result<Connection, HttpError> {
-        let reusable = {
-            let mut idle = self.idle.lock();
-            idle.retain(|it| !it.requests.is_closed() && it.used.elapsed() < IDLE_MAX);
-            idle.iter().rposition(|it| it.endpoint == endpoint && it.requests.is_ready()).map(|at| idle.remove(at))
-        };
-        if let Some(connection) = reusable {
-            return Ok(connection);
-        }
-        let stream = self.dialer.connect(&endpoint).await.map_err(|error| failed(format!("{endpoint}: {error}")))?;
-        let (requests, driver) = http1::connect(stream, drop).await.map_err(failed)?;
-        driver.detach();
-        Ok(Connection { endpoint, requests, used: Instant::now() })
-    }
-
     async fn exchange(&self, mut request: HttpRequest) -> Result<Response<Bytes>, HttpError> {
-        let uri = request.uri().clone();
-        let (Some(scheme), Some(authority), Some(path)) = (uri.scheme_str(), uri.authority(), uri.path_and_query())
-        else {
-            return Err(invalid("the URL is incomplete"));
-        };
-        let port = super::dial::port(&uri).map_err(|error| HttpError::new(HttpErrorKind::Decode, error))?;
-        let mut connection = self.connection(format!("{scheme}://{}:{port}", authority.host())).await?;
-        let host = HeaderValue::from_str(authority.as_str()).expect("an authority is a valid header");
-        request.headers_mut().entry(HOST).or_insert(host);
-        *request.uri_mut() = Uri::from(path.clone());
-
+        super::dial::port(request.uri()).map_err(|error| HttpError::new(HttpErrorKind::Decode, error))?;
         let upload = Duration::from_secs(request.body().content_length() as u64 / UPLOAD_BYTES_PER_SECOND_MIN);
-        let response = timeout(self.silence_max + upload, connection.requests.send_request(request)).await;
-        let (head, body) = response.map_err(|_| failed(BodyError::Silent))?.map_err(failed)?.into_parts();
-        let content =
-            http1::read(body, RESPONSE_BYTES_MAX, Some(self.silence_max)).await.map_err(|error| match error {
-                BodyError::TooLarge => invalid("the response is too large"),
-                other => failed(other),
-            })?;
-        if let Ok(Ok(())) = timeout(SILENCE_MAX, connection.requests.ready()).await {
-            self.idle.lock().push(Connection { used: Instant::now(), ..connection });
-        }
+
+        // The dialer has its own timeout, so the silence counts only once there is a connection.
+        let mut connection = capture_connection(&mut request);
+        let silence = async {
+            drop(connection.wait_for_connection_metadata().await);
+            sleep(self.silence_max + upload).await;
+        };
+        let response = tokio::select! {
+            biased;
+            response = self.client.request(request) => response.map_err(|error| failed(cause(&error)))?,
+            () = silence => return Err(failed(BodyError::Silent)),
+        };
+
+        let (head, body) = response.into_parts();
+        let content = match http1::read(body, RESPONSE_BYTES_MAX, Some(self.silence_max)).await {
+            Ok(content) => content,
+            Err(BodyError::TooLarge) => return Err(invalid("the response is too large")),
+            Err(error) => return Err(failed(error)),
+        };
         self.has_answered.store(true, Ordering::Relaxed);
         Ok(Response::from_parts(head, content))
     }
 
     async fn exchange_patiently(&self, request: &HttpRequest) -> Result<Response<Bytes>, HttpError> {
-        let (began, mut pause) = (Instant::now(), Duration::ZERO);
+        let began = Instant::now();
+        let mut pause = Duration::ZERO;
         loop {
             let result = timeout(self.timeout, self.exchange(request.clone())).await;
             let result =
@@ -137,7 +127,11 @@ impl Pool {
                 }
                 _ => return result,
             };
-            let Some(warn) = self.warn.get().filter(|_| began.elapsed() < PATIENCE) else { return result };
+            let Some(warn) = self.warn.get() else { return result };
+            if began.elapsed() >= PATIENCE {
+                return result;
+            }
+
             let is_due = self.warned_at.lock().is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
             if is_due && !pause.is_zero() {
                 *self.warned_at.lock() = Some(Instant::now());
@@ -165,7 +159,9 @@ impl HttpConnector for Http {
 #[async_trait::async_trait]
 impl HttpService for Http {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        if let Some(checksums) = self.0.checksums.get().filter(|_| request.method() == Method::PUT) {
+        if request.method() == Method::PUT
+            && let Some(checksums) = self.0.checksums.get()
+        {
             checksums.add(&mut request).await?;
         }
         let response = self.0.exchange_patiently(&request).await?;
@@ -188,6 +184,11 @@ fn check_listing(page: &str) -> Result<(), HttpError> {
         return Err(invalid("the response is not a listing. Check the endpoint, and any proxy before it"));
     }
     Ok(())
+}
+
+/// The library's own message only names the step that has failed.
+fn cause(error: &legacy::Error) -> String {
+    std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string)
 }
 
 /// A request is repeated after this kind of error. All requests of an archive are idempotent.

@@ -1,6 +1,6 @@
 //! Reads consecutive pages of a snapshot with few system calls.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::io;
 
 use bolt::ReadAt;

@@ -1,6 +1,6 @@
 //! What the tasks of an archiver share: its settings, its reports, and how far the current timeline is stored.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backoff::Backoff;
+use socket::backoff::Backoff;
 use tokio::time::Instant;
 
 use super::context::Settings;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use backoff::Backoff;
 use prost::Message;
 use proto::quoratepb::LongerRetention;
+use socket::backoff::Backoff;
 use tokio::time::timeout;
 
 use super::context::{Context, Event, Followed, Position};

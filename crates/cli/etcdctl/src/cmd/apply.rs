@@ -26,10 +26,8 @@ pub const PARTIAL_NAME: Flag =
     Flag::switch("partial-name", "Let a prefix that ends inside a name, such as /app, also reach /app-dev/");
 
 /// See [`changes::ObjectCheck`].
-pub const IGNORE_CONTROLLERS: Flag = Flag::switch(
-    "ignore-controllers",
-    "Also change objects of Kubernetes if its controllers may then delete objects",
-);
+pub const IGNORE_CONTROLLERS: Flag =
+    Flag::switch("ignore-controllers", "Also change objects of Kubernetes if its controllers may then delete objects");
 
 /// A dry run tries every txn that the real one would send.
 pub fn rehearsal(matches: &ArgMatches) -> Rehearsal {

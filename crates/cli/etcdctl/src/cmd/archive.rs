@@ -19,7 +19,7 @@ use etcdutl::archive_flags::{
 };
 use etcdutl::failure;
 use inspect::words::duration;
-use locks::Mutex;
+use parking_lot::Mutex;
 use serde_json::Value;
 use syntax::go::size::si;
 use tokio::net::TcpListener;

@@ -152,8 +152,7 @@ async fn run_editor(mut editor: OsString, path: &Path, cancellation: &mut Cancel
 
 /// Removes the byte order mark and the last line break that an editor adds to a value without them.
 fn without_additions<'a>(original: &[u8], edited: &'a [u8]) -> &'a [u8] {
-    let mark = "\u{feff}".as_bytes();
-    let edited = edited.strip_prefix(mark).filter(|_| !original.starts_with(mark)).unwrap_or(edited);
+    let edited = if original.starts_with(syntax::text::MARK) { edited } else { syntax::text::without_mark(edited) };
     match edited.strip_suffix(b"\n") {
         Some(rest) if !original.ends_with(b"\n") => rest.strip_suffix(b"\r").unwrap_or(rest),
         _ => edited,

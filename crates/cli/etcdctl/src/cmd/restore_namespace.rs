@@ -12,8 +12,8 @@ use cmdline::progress::Progress;
 use cmdline::spec::{CommandSpec, arguments};
 use etcdutl::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use inspect::words::count;
-use namespace::{Advice, Error, Layout, Options, Restore};
 use past::Scope;
+use past::namespace::{Advice, Error, Layout, Options, Restore};
 
 use super::apply::rehearsal;
 use super::confirm::{again, confirm, interrupted};

@@ -8,7 +8,7 @@ use clap::ArgMatches;
 use cmdline::cli::{first_word, parse_alone};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
-use cmdline::misread::{self, BYTE_ORDER_MARK};
+use cmdline::misread;
 use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -148,7 +148,7 @@ impl<R: Read> Input<R> {
                 warn(&format!("nothing was executed: the input lacks {missing} {breaks} at its end. {LAYOUT}"));
                 return Err(invalid("EOF").into());
             }
-            match line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&line).trim_ascii() {
+            match syntax::text::without_mark(&line).trim_ascii() {
                 [] => break,
                 line => all.push(parse(line, self.lines)?),
             }

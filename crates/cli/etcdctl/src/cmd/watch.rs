@@ -11,7 +11,7 @@ use clap::ArgMatches;
 use cmdline::cli::parse_alone;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
-use cmdline::misread::{self, BYTE_ORDER_MARK};
+use cmdline::misread;
 use cmdline::out;
 use cmdline::spec::{CommandSpec, Rest, arguments, program};
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
@@ -305,7 +305,7 @@ fn read_lines(sender: &mpsc::Sender<Result<Vec<u8>>>) {
         let read = match input.read_until(b'\n', &mut line) {
             Ok(_) if line.pop() == Some(b'\n') => {
                 misread::encoding(&line).into_iter().for_each(out::warning);
-                Ok(line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&line).to_vec())
+                Ok(syntax::text::without_mark(&line).to_vec())
             }
             Ok(_) => return,
             Err(error) => Err(invalid_input(error)),

@@ -134,10 +134,10 @@ impl Endpoint {
         let stream = before(deadline, self.connector.connect()).await;
         let stream =
             stream.ok_or_else(|| Error::Unreachable(slow().to_string()))?.map_err(|why| self.not_dialled(why))?;
-        let (mut sender, _driver) = http1::connect(stream, drop).await.map_err(|error| self.broken(&error))?;
+        let (mut sender, _driver) = socket::http1::connect(stream, drop).await.map_err(|error| self.broken(&error))?;
         let response = before(deadline, sender.send_request(self.message(request, credentials)?)).await;
         let (head, body) = response.ok_or_else(slow)?.map_err(|error| self.broken(&error))?.into_parts();
-        let body = http1::read(body, usize::MAX, None).await.map_err(|error| self.broken(&error))?;
+        let body = socket::http1::read(body, usize::MAX, None).await.map_err(|error| self.broken(&error))?;
         Ok(Response { status: head.status.as_u16(), body, headers: head.headers })
     }
 

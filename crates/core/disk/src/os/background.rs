@@ -4,7 +4,7 @@
 //! takes tens of milliseconds. So does the removal of a segment, if the file system discards freed blocks. Files are
 //! therefore synced while they grow, and removed files are truncated from their end.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! not used, because overlay and network file systems may change them. Link counts and times are not used, because
 //! backups change them. An error that does not prove a change, such as a timeout, is ignored.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, IoSlice};

@@ -1,6 +1,6 @@
 //! The syncs of one open file, by its owner and in the background.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
 use std::sync::OnceLock;

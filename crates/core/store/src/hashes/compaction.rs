@@ -4,7 +4,7 @@
 //! compaction leaves the CRCs of its live rows for the next. That one reads only the new rows, and removes the CRC of
 //! the row that each of them replaces. Without such CRCs, as after a start, the old rows are read first.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::sync::Arc;
 
 use super::crc::Crc;

@@ -3,7 +3,7 @@
 //! It never changes the log, so the writer can abort it whenever it needs the disk space. `sweep` chooses the segments,
 //! starts the rewrite and installs the result.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 
 use super::layout::Layout;

@@ -3,7 +3,7 @@
 //! A timeout alone never cancels the first attempt and releases no connection, because all members may be slow. Only a
 //! prompt response to a later attempt shows that a member is at fault.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;

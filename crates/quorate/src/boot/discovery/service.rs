@@ -3,10 +3,10 @@
 //! Each round reads the whole registry. A round can therefore be repeated after any interruption.
 
 use super::registry::{self, Registration, Registry, Step};
-use backoff::Backoff;
 use config::{Config, DiscoveryService, InitialCluster, Login};
 use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
 use quorate_client::{Client, Code, Credentials, Error, Pair, Tls};
+use socket::backoff::Backoff;
 use std::time::Duration;
 use syntax::url;
 

@@ -3,9 +3,9 @@
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
-use locks::Mutex;
 use net::page::{error, text};
 use node::{Error, Handle, Unavailable};
+use parking_lot::Mutex;
 use std::time::Instant;
 use store::{AlarmKind, Alarms};
 use syntax::go;

@@ -2,9 +2,9 @@
 
 use super::record;
 use crate::{backups, identities, metrics, status};
-use locks::Mutex;
 use member::ids::MemberId;
 use node::Handle;
+use parking_lot::Mutex;
 use proto::quoratepb::{Counters, Observation, PeerRequest, QuotaCompaction, Setup};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};

@@ -1,9 +1,9 @@
 //! What this member remembers: its events, and a day of the console's figures. The figures are only in memory.
 
 use inspect::samples::{self, INTERVAL_SECONDS, KEPT_SECONDS};
-use locks::Mutex;
 use node::Handle;
 use node::events::Kind;
+use parking_lot::Mutex;
 use proto::quoratepb::{Observation, PeerRequest, Record, RecordedEvent, Sample};
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};

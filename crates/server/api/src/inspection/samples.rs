@@ -4,7 +4,7 @@
 //! of that probability as its weight, so sums of weights are unbiased. Of 100,000 calls a second, about 500 are
 //! recorded. The others cost a random number.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use futures_util::stream;
 use grpc::HttpBody;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Body, Frame};
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

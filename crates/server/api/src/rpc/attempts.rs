@@ -1,7 +1,7 @@
 //! Recognises a refused call when its client repeats it on the same connection. Attempts carry no number, so this is a
 //! guess from the request, its deadline and the time. A wrong guess makes a call wait here, as it would with etcd.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use fair::memory::LONG_EVENTS;
 use fair::{Flow, Holding};
 use grpc::Status;
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Signs and verifies tokens on a thread pool, and caches the results.
 
-use locks::RwLock;
+use parking_lot::RwLock;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use super::{Pool, Scheduler};
 use crate::flow::{Flow, describe};
 use crate::queue::Order;
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;

@@ -57,7 +57,7 @@ impl Recorder {
         state.is_closed = true;
         self.changed.notify_all();
 
-        let (state, _) = self.changed.wait_timeout_while(state, CLOSE_TIMEOUT, |state| !state.is_finished);
+        self.changed.wait_while_for(&mut state, |state| !state.is_finished, CLOSE_TIMEOUT);
         state.is_finished
     }
 }
@@ -84,7 +84,8 @@ fn drive(recorder: &Recorder, path: &Path, created: &dyn Fn()) {
 
     let mut is_failing = false;
     loop {
-        let mut state = recorder.changed.wait_while(recorder.state.lock(), |it| it.unsaved == 0 && !it.is_closed);
+        let mut state = recorder.state.lock();
+        recorder.changed.wait_while(&mut state, |it| it.unsaved == 0 && !it.is_closed);
         let unsaved = std::mem::take(&mut state.unsaved);
         if unsaved == 0 {
             state.is_finished = true;

@@ -2,8 +2,8 @@
 
 use super::{Error, Handle, Unavailable};
 use crate::run::store_worker::StoreJob;
-use locks::MutexGuard;
 use member::ids::MemberId;
+use parking_lot::MutexGuard;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::DowngradeInfoSetRequest;
 use proto::quoratepb::KeyComparison;

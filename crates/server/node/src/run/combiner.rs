@@ -12,7 +12,7 @@
 //!
 //! This module contains no policy. Each executor decides which work runs inline.
 
-use locks::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
@@ -83,7 +83,7 @@ impl<Q: Queue, C> Combiner<Q, C> {
             if guard.is_closed() && guard.is_idle() {
                 return None;
             }
-            guard.state = self.ready.wait(guard.state);
+            self.ready.wait(&mut guard.state);
         }
         Some(guard)
     }
@@ -153,9 +153,9 @@ impl<Q: Queue> Guard<'_, Q> {
     }
 
     /// Unlocks the queue and blocks the dedicated thread until a wake-up or the timeout. May return spuriously.
-    pub fn wait_timeout(self, timeout: Duration) -> Self {
-        let (state, _) = self.ready.wait_timeout(self.state, timeout);
-        Guard { state, ready: self.ready }
+    pub fn wait_timeout(mut self, timeout: Duration) -> Self {
+        self.ready.wait_for(&mut self.state, timeout);
+        self
     }
 
     /// Marks the combiner as closed and wakes the dedicated thread. Queued work stays queued.

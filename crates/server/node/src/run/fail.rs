@@ -7,10 +7,10 @@
 use super::file_check;
 use crate::halt::Halt;
 use disk::{OsDisk, PathAndReason};
-use locks::Mutex;
 use member::core::Rollback;
 use member::ids::MemberId;
 use member::{Fault, limits};
+use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -19,8 +19,7 @@ use store::BlockedSweep;
 use tokio::sync::Notify;
 
 /// The error for clients and probes while the disk is full. The server log has the details.
-pub const FULL: &str =
-    "etcdserver: no space left on device: this member is waiting for free space in its data directory";
+pub const FULL: &str = proto::status::DISK_FULL;
 /// Advice for the operator when the disk is full.
 pub const DISK_FULL_ADVICE: &str =
     "free up space on that file system (df and df -i show it), enlarge it, or raise the quota on it";
@@ -316,7 +315,7 @@ impl Fatal {
         }
     }
 
-    fn waiting(&self, kind: LogKind) -> locks::MutexGuard<'_, Option<Waiting>> {
+    fn waiting(&self, kind: LogKind) -> parking_lot::MutexGuard<'_, Option<Waiting>> {
         self.waiting[kind as usize - 1].lock()
     }
 }

@@ -17,10 +17,10 @@
 
 use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
-use locks::{Condvar, Mutex, MutexGuard};
 use member::hub::{Response, StreamId};
 use member::limits;
 use member::store_driver::{Publisher, publish};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -235,8 +235,8 @@ impl HubReceiver {
     pub fn pause(&self) {
         let mut counts = self.backlog.lock();
         counts.is_paused = counts.may_pause();
-        let mut waited = self.backlog.resume.wait_timeout_while(counts, BATCH_PAUSE, |counts| counts.is_paused);
-        waited.0.is_paused = false;
+        self.backlog.resume.wait_while_for(&mut counts, |counts| counts.is_paused, BATCH_PAUSE);
+        counts.is_paused = false;
     }
 
     /// Removes a dequeued update from the counts.

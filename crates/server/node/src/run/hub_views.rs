@@ -4,8 +4,8 @@
 //! therefore replaces each View with the latest one, as long as that contains the same events. After a compaction it
 //! cannot, and the stream keeps its Views only while it is read.
 
-use locks::{Mutex, MutexGuard};
 use member::hub::Source;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

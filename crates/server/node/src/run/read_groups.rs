@@ -4,9 +4,9 @@
 //! before Core processes it, so its read round begins after the arrival of each of its reads.
 
 use foldhash::HashMap;
-use locks::{Mutex, MutexGuard};
 use member::core::{Forwarder, Input, Rejection};
 use member::ids::ReadId;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SetOnce;

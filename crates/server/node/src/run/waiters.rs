@@ -7,9 +7,9 @@
 use super::read_groups::ReadGroups;
 use fair::Grant;
 use foldhash::HashMap;
-use locks::{Mutex, MutexGuard};
 use member::core::Rejection;
 use member::ids::RequestId;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -8,11 +8,11 @@ use crate::run::log_executor::LogExecutor;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OsDisk};
-use locks::Mutex;
 use member::boot::{self, ReceivedSnapshots};
 use member::core::{Input, Process, Status};
 use member::history::{AtStart, HistorySummary};
 use member::ids::{Index, MemberId};
+use parking_lot::Mutex;
 use peer::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
 };

@@ -5,9 +5,9 @@
 
 use super::changes::Changes;
 use crate::handle::Handle;
-use backoff::Backoff;
 use member::ids::MemberId;
 use member::start::Wait;
+use socket::backoff::Backoff;
 use std::time::{Duration, Instant};
 
 /// The number of election timeouts without a leader before the first log line.

@@ -39,20 +39,13 @@ async fn a_member_that_never_had_a_stream_is_not_reported() {
 async fn a_member_behind_a_stopped_proxy_is_reported_only_when_its_own_streams_close() {
     let ports = Ports::reserve();
     let (one, two) = (node(1).await, node_at(2, ports.port(0), None, test_timeouts()).await);
-    let (listener, target) = (TcpListener::bind(("127.0.0.1", ports.port(1))).await.unwrap(), two.port);
-    let proxy = tokio::spawn(async move {
-        let mut connections = tokio::task::JoinSet::new();
-        while let Ok((mut near, _)) = listener.accept().await {
-            let mut far = TcpStream::connect(("127.0.0.1", target)).await.unwrap();
-            connections.spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
-        }
-    });
+    let proxy = testkit::relay::Relay::start(ports.port(1), two.port, testkit::relay::Connection::forward).await;
     one.peers.set_remotes([(MemberId(2), vec![format!("http://127.0.0.1:{}", ports.port(1))])].into_iter().collect());
     two.set_peers(&[&one]);
     one.wait_for_streams(&two).await;
     until("the peer is active", async || one.peers.active_since(MemberId(2))).await;
 
-    proxy.abort();
+    proxy.stop().await;
     expect_refusal(&one, 2).await;
     assert!(one.local.down.lock().unwrap().is_empty());
     two.stop().await;

@@ -1,6 +1,6 @@
 //! Shares the result of one request among the callers that arrived before it began.
 
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;

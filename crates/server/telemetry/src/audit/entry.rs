@@ -2,7 +2,7 @@
 
 use super::details::{Details, bytes, number};
 use super::queue::Log;
-use locks::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use std::cell::RefCell;
 use std::fmt::Write;
 use std::net::IpAddr;

@@ -6,7 +6,7 @@ use crate::logging::rotating::Rotating;
 use crate::logging::throttle::Throttle;
 use crate::logging::timestamp::rfc3339;
 use crate::metrics::REGISTRY;
-use locks::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus::IntCounter;
 use std::io;
 use std::path::Path;
@@ -90,9 +90,11 @@ impl Log {
     /// Waits briefly until the queued lines are written.
     pub fn flush(&self) {
         let queue = &self.0.queue;
-        let state = queue.state();
+        let mut state = queue.state();
         let last = state.taken + u64::from(!state.lines.is_empty());
-        let waited = queue.written.wait_timeout_while(state, FLUSH_TIMEOUT, |state| state.finished < last).1;
+        let waited = queue.written.wait_while_for(&mut state, |state| state.finished < last, FLUSH_TIMEOUT);
+        drop(state);
+
         if waited.timed_out() {
             tracing::warn!("the audit log is blocked; its last lines are not written");
         }
@@ -148,8 +150,8 @@ impl Queue {
         loop {
             let timeout = if lost > 0 { RETRY_INTERVAL } else { Duration::MAX };
             let is_idle = |state: &mut State| state.lines.is_empty() && !state.is_closed;
-            let waited = self.pushed.wait_timeout_while(self.state(), timeout, is_idle);
-            let (mut state, _) = waited;
+            let mut state = self.state();
+            self.pushed.wait_while_for(&mut state, is_idle, timeout);
             std::mem::swap(&mut batch, &mut state.lines);
             state.taken += 1;
             let (dropped, is_closed) = (std::mem::take(&mut state.dropped), state.is_closed);

@@ -10,7 +10,7 @@ use super::level::Level;
 use super::record::{Line, Record, line_of};
 use super::rotating::Rotating;
 use crate::metrics::REGISTRY;
-use locks::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus::IntCounter;
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -110,14 +110,14 @@ impl Queue {
         self.pushed.notify_one();
         let budget = state.wait_budget;
         if !budget.is_zero() {
-            state = self.wait(state, budget);
+            self.wait(&mut state, budget);
             state.wait_budget = state.wait_budget.saturating_sub(now.elapsed());
         }
     }
 
     /// Waits until the lines queued so far are written, or until the deadline.
     pub fn flush(&self, deadline: Instant) {
-        drop(self.wait(self.state(), deadline.saturating_duration_since(Instant::now())));
+        self.wait(&mut self.state(), deadline.saturating_duration_since(Instant::now()));
     }
 
     /// Drops all but the newest `count` lines.
@@ -129,17 +129,16 @@ impl Queue {
         self.state.lock()
     }
 
-    fn wait<'a>(&self, state: MutexGuard<'a, State>, timeout: Duration) -> MutexGuard<'a, State> {
+    fn wait(&self, state: &mut MutexGuard<'_, State>, timeout: Duration) {
         let newest = state.newest;
-        let waited = self.written.wait_timeout_while(state, timeout, |state| state.finished < newest);
-        waited.0
+        self.written.wait_while_for(state, |state| state.finished < newest, timeout);
     }
 
     fn drive(&self, mut sink: Sink) {
         let mut missing = 0;
         loop {
-            let waited = self.pushed.wait_while(self.state(), |state| state.lines.is_empty());
-            let mut state = waited;
+            let mut state = self.state();
+            self.pushed.wait_while(&mut state, |state| state.lines.is_empty());
             let line = state.pop().expect("the queue is not empty");
             let number = state.newest - state.lines.len() as u64;
             missing += number - state.finished - 1;

@@ -2,7 +2,7 @@
 
 use super::level::Level;
 use super::record::Line;
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 
 /// The number of lines kept.

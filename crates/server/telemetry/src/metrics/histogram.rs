@@ -3,7 +3,7 @@
 //! The output has the same format as that of the crate `prometheus`, whose histograms add one value at a time with a
 //! compare-and-swap.
 
-use locks::RwLock;
+use parking_lot::RwLock;
 use prometheus::proto::{Bucket, Histogram as ExportedHistogram, LabelPair, Metric, MetricFamily, MetricType};
 use std::collections::BTreeMap;
 use std::sync::Arc;

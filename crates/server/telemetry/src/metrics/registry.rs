@@ -1,7 +1,7 @@
 //! Creates and registers metrics in one step, so that every metric is exported.
 
 use super::histogram::{Histogram, Histograms, Unit};
-use locks::Mutex;
+use parking_lot::Mutex;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, exponential_buckets};

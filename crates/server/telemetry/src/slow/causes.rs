@@ -3,7 +3,7 @@
 use super::text::{self, Keys};
 use super::warnings::{apply_record, due, emit, format_duration};
 use crate::logging::{Level, Record};
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 /// The threshold above which a sync is reported as the cause of a slow write.

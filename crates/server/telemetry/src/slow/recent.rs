@@ -2,7 +2,7 @@
 
 use super::warnings::format_duration;
 use crate::logging::timestamp;
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 use std::time::{Duration, SystemTime};

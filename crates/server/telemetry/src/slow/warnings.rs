@@ -2,7 +2,7 @@
 
 use crate::logging::throttle::{Quota, Throttle};
 use crate::logging::{self, Level, Record};
-use locks::Mutex;
+use parking_lot::Mutex;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 

@@ -1,14 +1,12 @@
 //! TCP proxies in front of the peer ports. They run in this process, at the address of the clients.
 
-use crate::effect::EffectCounter;
 use crate::endpoints::{PEER_PORTS, peer_url};
 use crate::member::Member;
 use crate::network::address;
 use crate::rows::MEMBERS;
 use std::io;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use testkit::relay::{Connection, Relay};
 use tokio::time::sleep;
 
 const PORTS: [u16; MEMBERS] = [3380, 3381, 3382];
@@ -18,10 +16,7 @@ const UPTIME: Duration = Duration::from_millis(1700);
 
 /// One proxy for each member.
 #[derive(Default)]
-pub struct Proxies {
-    tasks: JoinSet<io::Result<()>>,
-    connections: EffectCounter,
-}
+pub struct Proxies(Vec<Relay>);
 
 impl Proxies {
     /// Starts the proxies, and makes the members advertise them.
@@ -40,35 +35,23 @@ impl Proxies {
     pub async fn restart_repeatedly(&mut self) -> io::Result<bool> {
         let mut had_effect = true;
         for _ in 0..RESTARTS {
-            self.tasks.shutdown().await;
-            let before = self.connections.count();
+            for relay in self.0.drain(..) {
+                relay.stop().await;
+            }
             sleep(DOWNTIME).await;
             self.start().await?;
             sleep(UPTIME).await;
-            had_effect &= self.connections.count() > before;
+            had_effect &= self.0.iter().any(|relay| relay.accepted() > 0);
         }
         Ok(had_effect)
     }
 
     async fn start(&mut self) -> io::Result<()> {
         for (number, port) in PORTS.into_iter().enumerate() {
-            let listener = TcpListener::bind((address(MEMBERS, MEMBERS), port)).await?;
-            self.tasks.spawn(serve(listener, number, self.connections.clone()));
+            let own = (address(MEMBERS, MEMBERS), port).into();
+            let member = (address(number, MEMBERS), PEER_PORTS[0]).into();
+            self.0.push(Relay::between(own, member, Connection::forward).await?);
         }
         Ok(())
-    }
-}
-
-async fn serve(listener: TcpListener, member: usize, connections: EffectCounter) -> io::Result<()> {
-    let mut tasks = JoinSet::new();
-    loop {
-        let (mut inbound, _) = listener.accept().await?;
-        connections.add(1);
-        tasks.spawn(async move {
-            let mut outbound = TcpStream::connect((address(member, MEMBERS), PEER_PORTS[0])).await?;
-            inbound.set_nodelay(true)?;
-            outbound.set_nodelay(true)?;
-            tokio::io::copy_bidirectional(&mut inbound, &mut outbound).await
-        });
     }
 }

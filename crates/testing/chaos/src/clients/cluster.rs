@@ -5,6 +5,7 @@ use crate::columns::Column;
 use crate::effect::EffectCounter;
 use crate::member::Member;
 use crate::network::{self, Action, Rule};
+use crate::retry::retry;
 use crate::rows::MEMBERS;
 use crate::setup::Setup;
 use crate::{endpoints, run};
@@ -13,7 +14,7 @@ use proto::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest};
 use quorate_client::{Client, Config, Credentials};
 use std::net::TcpStream;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testkit::{SlowDisk, certificates};
 
 /// With TLS the drivers use this port. The harness always uses the port in plain text.
@@ -115,7 +116,8 @@ impl Cluster {
                 self.cut_off();
                 self.start_victim()?;
                 let endpoint = endpoints::endpoint(self.victim, MEMBERS);
-                retry(|| Ok(TcpStream::connect(&endpoint)?)).context("the victim does not open its client port")?;
+                let connect = async || Ok(TcpStream::connect(&endpoint)?);
+                self.setup.runtime.block_on(retry("connect to the victim", TIMEOUT, connect))?;
                 std::thread::sleep(START_DURATION);
             }
             Column::HungDisk => {
@@ -198,8 +200,10 @@ impl Cluster {
         if !self.has_auto_rejoin {
             let urls = vec![self.victim().value("--initial-advertise-peer-urls").to_owned()];
             // etcd refuses both until its peers have been connected for five seconds.
-            retry(|| Ok(self.setup.runtime.block_on(self.operator.member_remove(self.victim_id))?))?;
-            retry(|| Ok(self.setup.runtime.block_on(self.operator.member_add(urls.clone()))?))?;
+            let remove = async || Ok(self.operator.member_remove(self.victim_id).await?);
+            self.setup.runtime.block_on(retry("remove the victim", TIMEOUT, remove))?;
+            let add = async || Ok(self.operator.member_add(urls.clone()).await?);
+            self.setup.runtime.block_on(retry("add its successor", TIMEOUT, add))?;
         }
         self.start_victim()
     }
@@ -246,14 +250,4 @@ async fn enable_authentication(leader: usize) -> Result<Client> {
 fn is_stopped(member: &Member) -> Result<bool> {
     let pid = member.pid().context("the victim is not running")?;
     Ok(std::fs::read_to_string(format!("/proc/{pid}/status"))?.contains("State:\tT"))
-}
-
-fn retry<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match attempt() {
-            Err(_) if Instant::now() < deadline => std::thread::sleep(testkit::POLL),
-            result => return result,
-        }
-    }
 }

@@ -4,6 +4,7 @@
 use proto::etcdserverpb::RangeRequest;
 use testkit::Cluster;
 use testkit::load::{self, Load};
+use testkit::relay::{Connection, Relay};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -65,33 +66,29 @@ async fn from_a_snapshot_when_the_log_is_truncated() {
     catch_up_after("catch-up-snapshot", "10", 600, Some(INSTALLED)).await;
 }
 
-/// Relays connections to a peer port. Each snapshot increments `snapshots`, and waits until `is_open` is set.
-async fn relay(listener: TcpListener, port: u16, snapshots: watch::Sender<usize>, is_open: watch::Receiver<bool>) {
-    const SNAPSHOT: &[u8; 19] = b"POST /raft/snapshot";
-    while let Ok((mut from, _)) = listener.accept().await {
-        let (snapshots, mut is_open) = (snapshots.clone(), is_open.clone());
-        tokio::spawn(async move {
-            let mut head = [0; SNAPSHOT.len()];
-            from.read_exact(&mut head).await?;
-            if head == *SNAPSHOT {
-                snapshots.send_modify(|count| *count += 1);
-                is_open.wait_for(|is_open| *is_open).await.map_err(std::io::Error::other)?;
-            }
-            let mut to = TcpStream::connect(("127.0.0.1", port)).await?;
-            to.write_all(&head).await?;
-            tokio::io::copy_bidirectional(&mut from, &mut to).await
-        });
+/// A snapshot increments `snapshots`, and waits until `is_open` is set.
+async fn hold_snapshot(
+    connection: Connection,
+    snapshots: watch::Sender<usize>,
+    mut is_open: watch::Receiver<bool>,
+) -> std::io::Result<()> {
+    if connection.head().await?.starts_with("post /raft/snapshot") {
+        snapshots.send_modify(|count| *count += 1);
+        is_open.wait_for(|is_open| *is_open).await.map_err(std::io::Error::other)?;
     }
+    connection.forward().await
 }
 
 /// The snapshot takes far longer than the leader's entries stay in memory. The member that lags runs `program`.
 async fn after_a_slow_snapshot(title: &str, program: std::path::PathBuf) {
     let flags = ["--snapshot-count", "20", "--snapshot-catchup-entries", "10"];
     let mut cluster = Cluster::plan_of(title, vec![testkit::our_program(), program, testkit::our_program()], &flags);
-    let (snapshots, is_open, port) = (watch::Sender::new(0), watch::Sender::new(false), cluster.ports.port(6));
-    let listener = TcpListener::bind(("127.0.0.1", cluster.members[1].peer_port)).await.expect("a reserved port");
-    tokio::spawn(relay(listener, port, snapshots.clone(), is_open.subscribe()));
-    cluster.members[1].flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
+    let snapshots = watch::Sender::new(0);
+    let (is_open, gate) = watch::channel(false);
+    let counted = snapshots.clone();
+    let serve = move |connection| hold_snapshot(connection, counted.clone(), gate.clone());
+    Relay::before_peer(&mut cluster.members[1], cluster.ports.port(6), serve).await;
+
     [0, 2].into_iter().for_each(|number| cluster.members[number].start());
     cluster.leader().await;
     let load = Load::start(&cluster, "load", 8, &[0, 2]);

@@ -8,7 +8,7 @@ use proto::etcdserverpb::{
 };
 use proto::mvccpb::KeyValue;
 use quorate_client::Client;
-use testkit::{Cluster, until};
+use testkit::{Cluster, get_request, put_request, until};
 
 const LEASE: i64 = 7;
 /// The longer one needs a reservation of memory.
@@ -34,13 +34,9 @@ const READS: [Read; 6] = [
     Read::DeleteWithPrevious,
 ];
 
-fn put(key: String, bytes: usize, lease: i64) -> PutRequest {
-    PutRequest { key: key.into(), value: vec![b'v'; bytes].into(), lease, ..PutRequest::default() }
-}
-
 /// Returns the KeyValue of a key.
 async fn read(client: &Client, how: Read, key: String) -> KeyValue {
-    let get = RangeRequest { key: key.clone().into(), ..RangeRequest::default() };
+    let get = get_request(&key);
     let only = |request| vec![RequestOp { request: Some(request) }];
     match how {
         Read::Get | Read::SerializableGet => {
@@ -55,8 +51,11 @@ async fn read(client: &Client, how: Read, key: String) -> KeyValue {
                 target_union: Some(TargetUnion::ModRevision(0)),
                 ..Compare::default()
             };
-            let success =
-                if let Read::FailedTxn = how { only(Request::RequestPut(put(key, 1, 0))) } else { Vec::new() };
+            let success = if let Read::FailedTxn = how {
+                only(Request::RequestPut(put_request(key, vec![b'v'; 1])))
+            } else {
+                Vec::new()
+            };
             let txn = TxnRequest { compare: vec![is_absent], success, failure: only(Request::RequestRange(get)) };
             match client.txn(txn).await.expect("a txn").responses.remove(0).response {
                 Some(Response::ResponseRange(mut range)) => range.kvs.remove(0),
@@ -64,7 +63,7 @@ async fn read(client: &Client, how: Read, key: String) -> KeyValue {
             }
         }
         Read::PutWithPrevious => {
-            let response = client.put(PutRequest { prev_kv: true, ..put(key, 1, 0) }).await;
+            let response = client.put(PutRequest { prev_kv: true, ..put_request(key, "v") }).await;
             response.expect("a put").prev_kv.expect("a previous value")
         }
         Read::DeleteWithPrevious => {
@@ -81,8 +80,11 @@ async fn writes_continue_while_reads_and_a_compaction_wait_for_the_disk() {
     client.lease_grant(LeaseGrantRequest { id: LEASE, ttl: 600 }).await.expect("a lease");
     let cases = || READS.into_iter().flat_map(|how| VALUE_BYTES.map(|bytes| (how, bytes, format!("{how:?}{bytes}"))));
     for (_, bytes, key) in cases() {
-        client.put(put(format!("leased-{key}"), 1, LEASE)).await.expect("a put");
-        client.put(put(key, bytes, 0)).await.expect("a put");
+        client
+            .put(PutRequest { lease: LEASE, ..put_request(format!("leased-{key}"), vec![b'v'; 1]) })
+            .await
+            .expect("a put");
+        client.put(put_request(key, vec![b'v'; bytes])).await.expect("a put");
     }
     // After a start, no value is in the member's memory.
     let member = &mut cluster.members[0];
@@ -98,7 +100,7 @@ async fn writes_continue_while_reads_and_a_compaction_wait_for_the_disk() {
     let write_and_release = async |key: String| {
         until("a read waits for the disk", async || (disk.affected_calls() > 0).then_some(())).await;
         // The member must find the lease of the old value.
-        let written = client.put(put(key, 1, 0)).await.expect("a put while a read waits");
+        let written = client.put(put_request(key, vec![b'v'; 1])).await.expect("a put while a read waits");
         disk.release();
         written.header.expect("a header").revision
     };

@@ -5,7 +5,7 @@ use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use quorate_client::Client;
 use std::path::Path;
-use testkit::{Cluster, ELECTIONS};
+use testkit::{Cluster, ELECTIONS, put_request};
 
 /// The offset of the first item in a revision log frame.
 const PRELUDE_BYTES: usize = 36;
@@ -72,10 +72,7 @@ pub async fn forged(title: &str, members: u16) -> Cluster {
     let client = cluster.client();
     for count in 0..20 {
         let value = format!("as it was written {count}");
-        client
-            .put(PutRequest { key: format!("held/{count}").into(), value: value.into(), ..Default::default() })
-            .await
-            .expect("a put");
+        client.put(put_request(format!("held/{count}"), value)).await.expect("a put");
     }
     cluster.wait_until_consistent().await;
     cluster.kill_all_when_durable().await;
@@ -97,7 +94,7 @@ async fn a_diverged_member_gets_the_alarm_and_stops_serving() {
         let read = healthy.range(get(serializable)).await.expect("the others still serve reads, as in etcd");
         assert_eq!(read.kvs[0].value, "as it was written 7");
     }
-    let put = PutRequest { key: "more".into(), value: "x".into(), ..Default::default() };
+    let put = put_request("more", "x");
     for client in [&healthy, &corrupt] {
         refused("a write anywhere, as in etcd", client.put(put.clone()).await.map(|_| ()));
     }
@@ -156,7 +153,7 @@ async fn the_alarm_ends_the_streams_of_a_corrupt_member() {
     refused("renewals on the corrupt member", Err(ended));
 
     healthy.alarm(AlarmRequest { action: 2, ..alarm }).await.expect("the alarm is disarmed");
-    let put = PutRequest { key: "held/7".into(), value: "x".into(), ..Default::default() };
+    let put = put_request("held/7", "x");
     healthy.put(put).await.expect("a put");
     let response = testkit::in_time("a response", watches[0].recv()).await;
     assert_eq!(

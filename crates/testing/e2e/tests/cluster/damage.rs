@@ -7,7 +7,7 @@ use http::Request;
 use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS, Stopped, http1};
+use testkit::{Cluster, ELECTIONS, Stopped, http1, put_request};
 
 /// The newest file of a directory, by name.
 fn newest(directory: &Path) -> PathBuf {
@@ -107,7 +107,7 @@ async fn half_a_frame_at_the_end_of_the_revision_log_is_truncated() {
     cluster.wait_until_consistent().await;
     load::expect_all(&cluster.members[1].client(), "load", &acknowledged).await;
     // The next write takes the offset of the torn frame, and survives a restart.
-    let put = PutRequest { key: "next".into(), value: vec![7; 3_000].into(), ..PutRequest::default() };
+    let put = put_request("next", vec![7; 3_000]);
     cluster.client().put(put).await.expect("a put");
     cluster.wait_until_consistent().await;
     cluster.crash_all();
@@ -196,7 +196,7 @@ async fn the_scrub_and_reads_find_a_flipped_bit_in_an_older_segment() {
     let mut cluster = Cluster::start("scrub", 1, &["--auto-repair=false"]).await;
     let store = cluster.members[0].data.join("member/store");
     for _ in 0..70 {
-        let put = PutRequest { key: "large".into(), value: vec![7; 1 << 20].into(), ..Default::default() };
+        let put = put_request("large", vec![7; 1 << 20]);
         cluster.client().put(put).await.expect("a put");
     }
     let index = testkit::until("the index file", async || std::fs::read(store.join("index")).ok()).await;

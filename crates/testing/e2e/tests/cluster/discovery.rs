@@ -8,7 +8,7 @@ mod with_etcd;
 
 use proto::etcdserverpb::{MemberListRequest, PutRequest};
 use std::path::PathBuf;
-use testkit::{Cluster, Member, Stopped};
+use testkit::{Cluster, Member, Stopped, put};
 
 /// Members without `--initial-cluster`.
 fn plan(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> Cluster {
@@ -20,17 +20,12 @@ fn plan(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> Cluster {
     cluster
 }
 
-async fn put(member: &Member, key: &str, value: &str) {
-    let request = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
-    member.client().put(request).await.unwrap();
-}
-
 /// Checks that the members are one cluster, which knows their names and has no alarm.
 async fn assert_formed(cluster: &Cluster) {
     cluster.leader().await;
     let expected: Vec<&str> = cluster.members.iter().map(|member| member.name.as_str()).collect();
     for member in &cluster.members {
-        put(member, "key", "value").await;
+        put(&member.client(), "key", "value").await;
         let listed = member.client().member_list(MemberListRequest { linearizable: true }).await.unwrap();
         let mut names: Vec<String> = listed.members.into_iter().map(|member| member.name).collect();
         names.sort();

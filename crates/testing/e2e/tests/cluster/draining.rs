@@ -16,7 +16,7 @@ use proto::v3lockpb::LockRequest;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use testkit::http2::{self, Call, Client};
-use testkit::{Cluster, Member, http1, in_time, until};
+use testkit::{Cluster, Member, http1, in_time, put_request, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio_tungstenite::WebSocketStream;
@@ -149,7 +149,7 @@ async fn requests_that_the_member_is_slow_to_answer_are_completed() {
 
     disk.hang(&member.data.join("member/log"));
     let mut client = Client::connect(port).await;
-    let put = client.start(path::PUT, &PutRequest { key: "k".into(), ..PutRequest::default() });
+    let put = client.start(path::PUT, &put_request("k", ""));
     let lock = client.start(path::LOCK, &LockRequest { name: "free".into(), lease: 0 });
     let gateway = tokio::spawn(http1::post(port, "/v3/kv/put", r#"{"key":"YQ=="}"#));
     let v2 = tokio::spawn(http1::ask(port, http1::request("PUT", "/v2/keys/a?value=1", &[], "")));

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 use testkit::certificates::unverified_tls;
-use testkit::{ELECTIONS, http1, until, v2};
+use testkit::{ELECTIONS, http1, put_request, until, v2};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 /// The configuration of a single member on free ports.
@@ -37,12 +37,8 @@ fn port(urls: &[String]) -> u16 {
     urls[0].rsplit(':').next().unwrap().parse().unwrap()
 }
 
-fn put(key: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), value: "value".into(), ..PutRequest::default() }
-}
-
 async fn write(server: &Server, key: &'static str) {
-    until("a write succeeds", async || client(server).put(put(key)).await.ok()).await;
+    until("a write succeeds", async || client(server).put(put_request(key, "value")).await.ok()).await;
 }
 
 async fn leader(cluster: &LocalCluster) -> usize {
@@ -133,7 +129,7 @@ fn a_leader_with_a_failed_sync_is_replaced_and_can_start_again() {
 
         disk.fail_syncs(&directory.join(format!("m{index}/member/log")), Errno::IO);
         let with_timeout = client_of_failing.with_timeout(Some(Duration::from_millis(300)));
-        assert!(with_timeout.put(put("k")).await.is_err());
+        assert!(with_timeout.put(put_request("k", "value")).await.is_err());
         write(other, "after").await;
         assert!(matches!(failing.failed().await, Failure::Disk(_)));
         assert!(
@@ -165,7 +161,7 @@ fn a_follower_does_not_acknowledge_an_append_whose_sync_has_failed() {
         cluster.stop((leader + 2) % 3).await.unwrap();
         disk.fail_syncs(&directory.join(format!("m{follower}")), Errno::IO);
         let client = client(cluster.member(leader).unwrap());
-        let mut writing = std::pin::pin!(client.put(put("k")));
+        let mut writing = std::pin::pin!(client.put(put_request("k", "value")));
         tokio::select! {
             written = &mut writing => panic!("{written:?}"),
             () = until_closed(cluster.member(follower).unwrap()) => {}
@@ -192,7 +188,7 @@ fn a_failed_sync_of_the_revision_log_is_final_and_is_reported_while_the_subscrib
         let server = single(directory, &["--snapshot-count=1"]).await;
         disk.fail_syncs(&directory.join("member/store"), Errno::IO);
         let client = client(&server).with_timeout(Some(Duration::from_millis(300)));
-        let fail = async || client.put(put("k")).await.err().and_then(|_| server.failure());
+        let fail = async || client.put(put_request("k", "value")).await.err().and_then(|_| server.failure());
         assert!(matches!(until("the member fails", fail).await, Failure::Disk(_)));
         until_closed(&server).await;
         RESUME.wait();
@@ -211,7 +207,7 @@ fn a_shutdown_waits_for_the_disk_and_continues_after_it_is_cancelled() {
         write(server, "first").await;
         let (writer, peer_port) = (client(server), port(server.peer_urls()));
         disk.hang(directory);
-        let writing = tokio::spawn(async move { writer.put(put("k")).await });
+        let writing = tokio::spawn(async move { writer.put(put_request("k", "value")).await });
         until("a write hangs", async || (disk.affected_calls() > 0).then_some(())).await;
         writing.abort();
         tokio::select! {
@@ -230,7 +226,7 @@ fn lost_files_close_the_ports_while_the_disk_hangs() {
         let server = single(directory, &[]).await;
         disk.hang(directory);
         let client = client(&server);
-        let writing = tokio::spawn(async move { client.put(put("k")).await });
+        let writing = tokio::spawn(async move { client.put(put_request("k", "value")).await });
         until("a write hangs", async || (disk.affected_calls() > 0).then_some(())).await;
         std::fs::remove_dir_all(directory.join("member/store")).unwrap();
         assert!(matches!(server.failed().await, Failure::FilesLost { .. }));
@@ -251,7 +247,7 @@ fn a_read_of_damaged_data_stops_only_its_own_member() {
             v2::succeed(port(server.client_urls()), "PUT /k value=needle").await;
             // Newer records push it out of memory.
             for _ in 0..12 {
-                client(&server).put(PutRequest { value: vec![7; 1 << 20].into(), ..put("large") }).await.unwrap();
+                client(&server).put(put_request("large", vec![7; 1 << 20])).await.unwrap();
             }
             let segment = data.join("member/store/0000000000000001-0000000000000001-00000000.rev");
             let offset = std::fs::read(&segment).unwrap().windows(6).position(|bytes| bytes == b"needle").unwrap();
@@ -273,7 +269,7 @@ fn a_shutdown_needs_no_free_space() {
             write(&server, key).await;
             disk.fail_writes(&directory.join(part), Errno::NOSPC);
             let writer = client(&server);
-            tokio::spawn(async move { writer.put(put("k")).await });
+            tokio::spawn(async move { writer.put(put_request("k", "value")).await });
             until("a write is retried", async || (disk.affected_calls() > 1).then_some(())).await;
             server.shutdown().await.unwrap();
             disk.release();
@@ -324,7 +320,7 @@ fn a_panic_becomes_a_failure() {
         let doomed = connect();
         let _snapshot = doomed.snapshot().await;
         until("the connection panics", async || FILE.lock().unwrap().is_none().then_some(())).await;
-        connect().put(put("k")).await.unwrap();
+        connect().put(put_request("k", "value")).await.unwrap();
         assert!(member.failure().is_none());
     });
 }

@@ -8,7 +8,7 @@ use proto::methods::path;
 use proto::quoratepb::ActivityRequest;
 use proto::v3electionpb::CampaignRequest;
 use testkit::http2::{self, Call};
-use testkit::{Cluster, Member, SlowDisk, command, ours, until};
+use testkit::{Cluster, Member, SlowDisk, command, get_request, ours, put_request, until};
 
 /// The number of costly txns in a flood.
 const TXNS: u32 = 20;
@@ -24,14 +24,10 @@ async fn fill(mut cluster: Cluster, keys: usize, value_bytes: usize) -> (Cluster
     let disk = cluster.members[0].slow_disk();
     cluster.start_all();
     cluster.leader().await;
-    let put = |number| PutRequest { value: vec![7; value_bytes].into(), ..put(&format!("k{number}")) };
+    let put = |number| put_request(format!("k{number}"), vec![7; value_bytes]);
     let mut connection = http2::Client::connect(cluster.members[0].client_port).await;
     connection.unary::<TxnResponse>(path::TXN, txn((0..keys).map(put).map(Request::RequestPut))).await;
     (cluster, disk)
-}
-
-pub fn put(key: &str) -> PutRequest {
-    PutRequest { key: key.to_owned().into(), ..PutRequest::default() }
 }
 
 pub fn all() -> RangeRequest {
@@ -61,7 +57,7 @@ pub async fn until_pending(member: &Member, count: u32) {
 async fn flood(member: &Member, disk: &SlowDisk) -> (http2::Client, Vec<Call>) {
     let (sort_target, sort_order) = (SortTarget::Create.into(), SortOrder::Ascend.into());
     let oldest = Request::RequestRange(RangeRequest { sort_target, sort_order, limit: 1, ..all() });
-    let costly = txn([Request::RequestPut(put("busy"))].into_iter().chain(vec![oldest; 30]));
+    let costly = txn([Request::RequestPut(put_request("busy", ""))].into_iter().chain(vec![oldest; 30]));
     disk.hang(&member.data.join("member/log"));
     let mut connection = http2::Client::connect(member.client_port).await;
     let calls = (0..TXNS).map(|_| connection.start(path::TXN, &costly)).collect();
@@ -78,8 +74,8 @@ async fn a_paused_client_loses_responses_only_if_the_reserve_is_not_enough() {
     until_delayed(member, "responses", 44).await;
 
     assert_eq!(bystander.range(all()).await.expect("a list").kvs.len(), 8);
-    let one = RangeRequest { key: "k0".into(), ..RangeRequest::default() };
-    bystander.txn(txn([Request::RequestPut(put("a")), Request::RequestRange(one)])).await.expect("a txn");
+    let one = get_request("k0");
+    bystander.txn(txn([Request::RequestPut(put_request("a", "")), Request::RequestRange(one)])).await.expect("a txn");
     let series = r#"quorate_delayed_requests_total{client="127.0.0.1",resource="responses"}"#;
     assert_eq!(metric(member, "/metrics", series).await, 44, "the bystander has not waited");
     let top = command::succeed(command::new(ours("etcdctl")).args(["--endpoints", &member.endpoint(), "top"]), &[]);
@@ -96,7 +92,7 @@ async fn a_put_and_maintenance_pass_a_flood_of_costly_txns() {
     let member = &cluster.members[0];
     let (mut busy, txns) = flood(member, &disk).await;
     let mut bystander = http2::Client::connect(member.client_port).await;
-    let put = bystander.start(path::PUT, &put("quiet"));
+    let put = bystander.start(path::PUT, &put_request("quiet", ""));
     let compaction = busy.start(path::COMPACT, &CompactionRequest { revision: 2, physical: false });
     until_pending(member, TXNS + 2).await;
     disk.release();
@@ -124,7 +120,8 @@ async fn a_cancelled_write_is_dropped_or_applied_without_its_ranges() {
     until_pending(member, 0).await;
     disk.release();
 
-    let previous = cluster.client().put(PutRequest { prev_kv: true, ..put("busy") }).await.expect("a put").prev_kv;
+    let previous =
+        cluster.client().put(PutRequest { prev_kv: true, ..put_request("busy", "") }).await.expect("a put").prev_kv;
     assert_eq!(previous.expect("the first txn was proposed").version, 1);
     assert_eq!(ranges().await, before);
 }

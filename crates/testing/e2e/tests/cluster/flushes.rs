@@ -9,6 +9,7 @@ mod privileged {
     use std::ops::Range;
     use std::time::Instant;
     use testkit::Cluster;
+    use testkit::put_request;
     use testkit::small_disk::SmallDisk;
 
     /// More than a block, so that each put reaches a new one.
@@ -38,8 +39,7 @@ mod privileged {
 
     async fn put_all(client: &Client, numbers: Range<u64>) {
         for number in numbers {
-            let put =
-                PutRequest { key: format!("{number:04}").into(), value: value(number).into(), ..Default::default() };
+            let put = put_request(format!("{number:04}"), value(number));
             client.put(put).await.expect("a put");
         }
     }

@@ -12,27 +12,25 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 use testkit::load::{self, Load};
 use testkit::small_disk::SmallDisk;
-use testkit::{Cluster, Member, grpc, http1};
-
-fn put(key: &str) -> PutRequest {
-    PutRequest { key: key.to_owned().into(), value: vec![7; 2_000].into(), ..PutRequest::default() }
-}
+use testkit::{Cluster, Member, get_request, grpc, http1, put_request};
 
 /// Writes until the member reports a full disk. Earlier writes may time out with an unknown outcome.
 async fn until_refused(client: &Client) {
     let client = client.clone().with_timeout(Some(Duration::from_secs(2)));
-    testkit::until("writes are refused for lack of space", async || match client.put(put("filling")).await {
-        Err(error) if error.has_message(FULL) => Some(()),
-        Err(error) if error.has_message("etcdserver: mvcc: database space exceeded") => {
-            panic!("clients do not retry the quota error, although other members may have space")
+    testkit::until("writes are refused for lack of space", async || {
+        match client.put(put_request("filling", [7; 2_000])).await {
+            Err(error) if error.has_message(FULL) => Some(()),
+            Err(error) if error.has_message("etcdserver: mvcc: database space exceeded") => {
+                panic!("clients do not retry the quota error, although other members may have space")
+            }
+            _ => None,
         }
-        _ => None,
     })
     .await;
 }
 
 async fn until_accepted(client: &Client) {
-    testkit::until("writes are accepted again", async || client.put(put("taken")).await.ok()).await;
+    testkit::until("writes are accepted again", async || client.put(put_request("taken", [7; 2_000])).await.ok()).await;
 }
 
 const FULL: &str = "etcdserver: no space left on device: this member is waiting for free space in its data directory";
@@ -41,7 +39,7 @@ const FULL: &str = "etcdserver: no space left on device: this member is waiting 
 /// Returns its duration.
 async fn read_linearizable(member: &Member) -> Duration {
     let asked = Instant::now();
-    let range = RangeRequest { key: "load/0/00000000".into(), ..RangeRequest::default() };
+    let range = get_request("load/0/00000000");
     match grpc::unary::<_, RangeResponse>(&grpc::channel(member), path::RANGE, range).await {
         Ok(answer) => assert_eq!(answer.kvs.len(), 1),
         Err(status) => assert_eq!((status.code() as i32, status.message()), (14, FULL)),
@@ -55,7 +53,7 @@ async fn expect_writes_refused(member: &Member) -> Duration {
     let asked = Instant::now();
     let delete = DeleteRangeRequest { key: "load/0/00000000".into(), ..Default::default() };
     let refused = [
-        grpc::unary::<_, PutResponse>(&channel, path::PUT, put("refused")).await.err(),
+        grpc::unary::<_, PutResponse>(&channel, path::PUT, put_request("refused", [7; 2_000])).await.err(),
         grpc::unary::<_, LeaseGrantResponse>(&channel, path::LEASE_GRANT, LeaseGrantRequest { id: 0, ttl: 60 })
             .await
             .err(),
@@ -283,11 +281,7 @@ mod privileged {
         const LOG: &str = "member/log";
         let (mut cluster, disk) = start("full-files", 1, "size=600m,nr_inodes=100").await;
         let client = cluster.client();
-        let big = |at: usize| PutRequest {
-            key: format!("big/{at}").into(),
-            value: vec![7; 1_000_000].into(),
-            ..PutRequest::default()
-        };
+        let big = |at: usize| put_request(format!("big/{at}"), vec![7; 1_000_000]);
         client.put(big(0)).await.expect("a healthy member");
         let files = (disk.segments(STORE), disk.segments(LOG));
         assert_eq!(files, (1, 1));

@@ -5,7 +5,7 @@ mod forks;
 mod tokens;
 
 use proto::etcdserverpb::{PutRequest, RangeRequest};
-use testkit::{Cluster, ELECTIONS, Member, command, damage, http1, ours, until};
+use testkit::{Cluster, ELECTIONS, Member, command, damage, http1, ours, put_request, until};
 
 /// A member that has missed this many writes gets a snapshot.
 const SNAPSHOT_WRITES: usize = 150;
@@ -23,7 +23,7 @@ async fn start(title: &str, size: u16, flags: &[&str]) -> Cluster {
 async fn write(member: &Member, prefix: &str, count: usize) {
     let client = member.client();
     for number in 0..count {
-        let put = PutRequest { key: format!("{prefix}{number}").into(), ..PutRequest::default() };
+        let put = put_request(format!("{prefix}{number}"), "");
         until("a put succeeds", async || client.put(put.clone()).await.ok()).await;
     }
 }

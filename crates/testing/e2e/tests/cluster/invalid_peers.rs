@@ -6,7 +6,7 @@ use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RangeRequest, Respons
 use proto::raftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 use testkit::load::{self, Load};
 use testkit::peer_port::post;
-use testkit::{Cluster, Member, http1};
+use testkit::{Cluster, Member, get_request, http1, put_request};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
@@ -87,10 +87,7 @@ async fn invalid_proposals_never_enter_the_log() {
         member.status().await.and_then(|status| status.header).expect("the process is running")
     }))
     .await;
-    let put = InternalRaftRequest {
-        put: Some(PutRequest { key: "strange".into(), ..PutRequest::default() }),
-        ..InternalRaftRequest::default()
-    };
+    let put = InternalRaftRequest { put: Some(put_request("strange", "")), ..InternalRaftRequest::default() };
     for (member, header) in cluster.members.iter().zip(&headers) {
         let proposal = |from: u64, data: Vec<u8>| Message {
             r#type: MessageType::MsgProp.into(),
@@ -104,9 +101,9 @@ async fn invalid_proposals_never_enter_the_log() {
             assert_eq!(post(member, header.cluster_id, &proposal(peer, data)).await, 400);
         }
         assert_eq!(post(member, header.cluster_id, &proposal(0x57a2, put.encode_to_vec())).await, 204);
-        member.client().put(PutRequest { key: "known".into(), ..PutRequest::default() }).await.expect("a put");
+        member.client().put(put_request("known", "")).await.expect("a put");
     }
-    let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
+    let forged_key = get_request("strange");
     assert_eq!(cluster.client().range(forged_key).await.expect("a range").kvs, [], "proposed by a non-member");
     // As a control, the same put is applied if a member forwards it, even next to an invalid entry.
     let (member, header) = (&cluster.members[0], &headers[0]);
@@ -120,7 +117,7 @@ async fn invalid_proposals_never_enter_the_log() {
     };
     assert_eq!(post(member, header.cluster_id, &message).await, 204);
     testkit::until("it is written", async || {
-        let forged_key = RangeRequest { key: "strange".into(), ..RangeRequest::default() };
+        let forged_key = get_request("strange");
         cluster.client().range(forged_key).await.ok().filter(|answer| answer.count == 1)
     })
     .await;

@@ -4,14 +4,10 @@
 use proto::etcdserverpb::PutRequest;
 use std::time::{Duration, Instant};
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS};
+use testkit::{Cluster, ELECTIONS, put_request};
 
 /// The number of leaders killed in turn.
 const KILLS: usize = 5;
-
-fn put(key: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), ..PutRequest::default() }
-}
 
 /// Returns the time from each kill to the next leader.
 async fn kill_leaders() -> Vec<Duration> {
@@ -73,14 +69,14 @@ async fn kill_before_long_timeout(title: &str, flags: &[&str]) -> (Cluster, u64)
 async fn a_killed_leader_is_replaced_before_the_election_timeout() {
     let (cluster, _) = kill_before_long_timeout("fast-election", &[]).await;
     let client = cluster.members[1].client().with_timeout(Some(Duration::from_secs(30)));
-    client.put(put("key")).await.expect("the put succeeds");
+    client.put(put_request("key", "")).await.expect("the put succeeds");
 }
 
 #[tokio::test]
 async fn without_pre_vote_the_followers_wait_for_the_election_timeout() {
     let (cluster, leader) = kill_before_long_timeout("no-fast-election", &["--pre-vote=false"]).await;
     let client = cluster.members[1].client().with_timeout(Some(Duration::from_millis(300)));
-    client.put(put("key")).await.expect_err("there is no leader");
+    client.put(put_request("key", "")).await.expect_err("there is no leader");
     for follower in &cluster.members[1..] {
         assert_eq!(follower.status().await.expect("the follower serves").leader, leader);
     }

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use testkit::{Cluster, ELECTIONS, until};
+use testkit::{Cluster, ELECTIONS, put_leased, until};
 
 /// The shortest TTL in a cluster with a stable leader, in seconds.
 const TTL: i64 = 8;
@@ -21,11 +21,6 @@ fn seconds(ttl: i64) -> Duration {
 async fn grant(client: &Client, id: i64, ttl: i64) {
     let granted = client.lease_grant(LeaseGrantRequest { id, ttl }).await.expect("a lease");
     assert_eq!((granted.id, granted.ttl), (id, ttl));
-}
-
-async fn put(client: &Client, key: &str, lease: i64) {
-    let put = PutRequest { key: key.to_owned().into(), lease, ..PutRequest::default() };
-    client.put(put).await.expect("a put");
 }
 
 /// Counts the keys under `prefix` in this member's local state.
@@ -49,11 +44,11 @@ async fn expire_and_renew() -> Duration {
     let asked = Instant::now();
     for (number, client) in clients.iter().enumerate() {
         grant(client, 100 + number as i64, TTL).await;
-        put(client, &format!("ends/{number}"), 100 + number as i64).await;
+        put_leased(client, &format!("ends/{number}"), "", 100 + number as i64).await;
     }
     grant(&clients[one], 7, TTL).await;
-    put(&clients[other], "kept/a", 7).await;
-    put(&clients[leader], "kept/b", 7).await;
+    put_leased(&clients[other], "kept/a", "", 7).await;
+    put_leased(&clients[leader], "kept/b", "", 7).await;
 
     let granted = Instant::now();
     let kept = clients[other].clone();
@@ -110,7 +105,7 @@ async fn expire_at_the_next_leader(ttl: i64) -> Duration {
     let others = cluster.others(leader);
     let client = cluster.client_of(&others);
     grant(&client, 5, ttl).await;
-    put(&client, "leased/key", 5).await;
+    put_leased(&client, "leased/key", "", 5).await;
     let granted = Instant::now();
     cluster.members[leader].crash();
     let renewed = client.lease_keep_alive_once(5).await.expect("the next leader renews it");
@@ -215,7 +210,7 @@ async fn long_lists_of_leases_and_keys_are_complete() {
     let (ids, key): (Vec<i64>, _) = ((1..=5_000).collect(), |id| format!("a/key/of/the/first/lease/{id:05}"));
     for ids in ids.chunks(500) {
         join_all(ids.iter().map(|id| grant(&client, *id, 600))).await;
-        join_all(ids.iter().map(async |id| put(&client, &key(*id), 1).await)).await;
+        join_all(ids.iter().map(async |id| put_leased(&client, &key(*id), "", 1).await)).await;
     }
     for member in [leader, cluster.others(leader)[0]] {
         let client = cluster.members[member].client();

@@ -11,7 +11,7 @@ use proto::v3electionpb::{
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use quorate_client::{Client, Op};
 use std::time::Duration;
-use testkit::{Cluster, ELECTIONS, Member, grpc, http2};
+use testkit::{Cluster, ELECTIONS, Member, grpc, http2, put_request};
 use tokio::task::JoinHandle;
 use tonic::{Status, Streaming};
 
@@ -255,7 +255,7 @@ async fn compactions_disturb_no_waiter() {
     let waiting = lock(&cluster.members[0], "compacted", 2);
     appears(&client, "compacted/2").await;
     for _ in 0..20 {
-        let put = PutRequest { key: "other".into(), ..PutRequest::default() };
+        let put = put_request("other", "");
         let revision = client.put(put).await.expect("a put").header.expect("a header").revision;
         client.compact(CompactionRequest { revision, physical: true }).await.expect("a compaction");
     }
@@ -293,7 +293,7 @@ async fn an_observer_sees_very_long_values() {
     let cluster = Cluster::start("locks-observe-long", 1, &["--max-request-bytes", "6000000"]).await;
     let member = &cluster.members[0];
     let proclaim = async |value: Vec<u8>| {
-        let put = PutRequest { key: "e/1".into(), value: value.into(), ..PutRequest::default() };
+        let put = put_request("e/1", value);
         http2::Client::connect(member.client_port).await.unary::<()>(path::PUT, put).await;
     };
     let values = [vec![1], vec![2; 5_000_000], vec![3; 5_000_000], vec![4]];

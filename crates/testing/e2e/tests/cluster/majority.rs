@@ -7,17 +7,13 @@ use proto::etcdserverpb::{
 };
 use proto::methods::path;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, ELECTION, ELECTIONS, grpc};
+use testkit::{Cluster, ELECTION, ELECTIONS, grpc, put_request};
 use tonic::Code;
 
 /// As in etcd: five seconds plus two election timeouts.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5).saturating_add(ELECTION.saturating_mul(2));
 /// Allows for the round trip and a coarse clock.
 const SLACK: Duration = Duration::from_millis(500);
-
-fn put(key: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), value: "value".into(), ..PutRequest::default() }
-}
 
 fn get(key: &'static str, serializable: bool) -> RangeRequest {
     RangeRequest { key: key.into(), serializable, ..RangeRequest::default() }
@@ -38,14 +34,14 @@ async fn lose_the_majority(title: &str, leads: bool) -> Took {
     cluster.members[survivor].flags(&ELECTIONS);
     cluster.start_all();
     cluster.make_leader(0).await;
-    cluster.members[survivor].client().put(put("before")).await.expect("all members are up");
+    cluster.members[survivor].client().put(put_request("before", "value")).await.expect("all members are up");
 
     let lost = cluster.others(survivor);
     lost.iter().for_each(|&number| cluster.members[number].crash());
     let channel = grpc::channel(&cluster.members[survivor]);
     let begun = Instant::now();
     let write = async {
-        let answer = grpc::unary::<_, PutResponse>(&channel, path::PUT, put("lost")).await;
+        let answer = grpc::unary::<_, PutResponse>(&channel, path::PUT, put_request("lost", "value")).await;
         (answer.map(drop), begun.elapsed())
     };
     let read = async {
@@ -92,7 +88,7 @@ async fn lose_the_majority(title: &str, leads: bool) -> Took {
     cluster.members[lost[0]].start();
     let answer = testkit::in_time("a response", waiting).await.expect("no panic");
     assert_eq!(answer.expect("the majority is back").kvs[0].value, "value");
-    cluster.members[survivor].client().put(put("after")).await.expect("the majority is back");
+    cluster.members[survivor].client().put(put_request("after", "value")).await.expect("the majority is back");
     cluster.members[lost[1]].start();
     cluster.leader().await;
     for member in &cluster.members {

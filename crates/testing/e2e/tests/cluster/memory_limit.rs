@@ -1,13 +1,13 @@
 //! A member with little memory delays or refuses a flood, names its client, and serves a bystander.
 
-use crate::fair_shares::{all, put, txn, until_delayed, until_pending};
+use crate::fair_shares::{all, txn, until_delayed, until_pending};
 use crate::proxies::metric;
 use futures_util::future::join_all;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::methods::path;
-use testkit::{Cluster, Member, SlowDisk, http1, http2};
+use testkit::{Cluster, Member, SlowDisk, http1, http2, put_request};
 use tokio::io::AsyncWriteExt;
 
 const LIMIT: &str = "--memory-limit-bytes=134217728";
@@ -27,7 +27,7 @@ async fn large_puts_above_the_limit_wait_and_none_fails() {
     let member = &cluster.members[0];
     assert_eq!(metric(member, "/metrics", "quorate_memory_limit_bytes").await, 128 << 20);
 
-    let put = PutRequest { key: "k".into(), value: vec![7; 1_000_000].into(), ..PutRequest::default() };
+    let put = put_request("k", vec![7; 1_000_000]);
     let mut connections = join_all((0..30).map(|_| http2::Client::connect(member.client_port))).await;
     disk.hang(&member.data.join("member/log"));
     let calls: Vec<_> = (0..150).map(|number| connections[number % 30].start(path::PUT, &put)).collect();
@@ -79,7 +79,7 @@ async fn large_events_for_unread_streams_displace_no_calls_and_arrive_whole() {
         ..PutRequest::default()
     };
     for number in 0..60 {
-        let create = WatchCreateRequest { key: put(number).key, ..WatchCreateRequest::default() };
+        let create = WatchCreateRequest { key: put_request(number, "").key, ..WatchCreateRequest::default() };
         let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let mut reader =
             http2::Reader::new(http2::Client::connect(port).await.start(path::WATCH, &request).body().await);
@@ -87,13 +87,18 @@ async fn large_events_for_unread_streams_displace_no_calls_and_arrive_whole() {
         readers.push(reader);
     }
     for number in 0..30 {
-        client.put(put(number)).await.expect("a put");
+        client.put(put_request(number, "")).await.expect("a put");
     }
-    let small = PutRequest { key: "small".into(), ..PutRequest::default() };
+    let small = put_request("small", "");
     assert!(join_all((0..500).map(|_| client.put(small.clone()))).await.iter().all(Result::is_ok));
     let responses = join_all(readers.iter_mut().map(http2::Reader::next::<WatchResponse>)).await;
     for (number, response) in responses.into_iter().enumerate() {
-        assert!(response.expect("an event").events[0].kv.as_ref().is_some_and(|kv| kv.value == put(number).value));
+        assert!(
+            response.expect("an event").events[0]
+                .kv
+                .as_ref()
+                .is_some_and(|kv| kv.value == put_request(number, "").value)
+        );
     }
 }
 
@@ -123,7 +128,7 @@ async fn with_values(title: &str, keys: usize, value_bytes: usize) -> Cluster {
     let cluster = Cluster::start(title, 1, &[LIMIT]).await;
     let client = cluster.client();
     for number in 0..keys {
-        let request = PutRequest { value: vec![7; value_bytes].into(), ..put(&format!("k{number}")) };
+        let request = put_request(format!("k{number}"), vec![7; value_bytes]);
         client.put(request).await.expect("a put");
     }
     cluster

@@ -19,10 +19,6 @@ use tonic::transport::{Channel, Endpoint};
 
 const ROOT: &str = "--user=root:r";
 
-fn put(key: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), value: "value".into(), ..PutRequest::default() }
-}
-
 fn watch(key: &'static str) -> WatchCreateRequest {
     WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() }
 }

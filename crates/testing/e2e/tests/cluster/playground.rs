@@ -7,7 +7,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use testkit::terminal::Terminal;
-use testkit::{Member, Ports, Process, Scratch};
+use testkit::{Member, Ports, Process, Scratch, put_request};
 
 /// A running `etcd playground`, stopped when dropped.
 struct Playground {
@@ -110,10 +110,6 @@ fn is_quick_build() -> bool {
     ["debug/etcd", "optimised/etcd"].iter().any(|path| testkit::our_program().ends_with(path))
 }
 
-fn put() -> PutRequest {
-    PutRequest { key: "name".into(), value: "joe".into(), ..PutRequest::default() }
-}
-
 #[tokio::test]
 async fn the_playground_starts_stops_and_keeps_its_data() {
     let (directory, ports) = (Scratch::new("playground"), Ports::reserve());
@@ -134,7 +130,7 @@ async fn the_playground_starts_stops_and_keeps_its_data() {
         }
         let client = member(2).client();
         if round == 0 {
-            let put = PutRequest { key: "name".into(), value: "joe".into(), ..PutRequest::default() };
+            let put = put_request("name", "joe");
             member(0).client().put(put).await.expect("a put");
         }
         let name = proto::etcdserverpb::RangeRequest { key: "name".into(), ..Default::default() };
@@ -238,13 +234,13 @@ async fn the_playground_starts_again_with_a_majority() {
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
     let first = Member::new("m", testkit::our_program(), &directory, ports.port(0), ports.port(1));
-    first.client().put(put()).await.expect("a put");
+    first.client().put(put_request("name", "joe")).await.expect("a put");
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     std::fs::remove_dir_all(directory.join("data/m2")).expect("it exists");
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
     let second = Member::new("m", testkit::our_program(), &directory, ports.port(10), ports.port(11));
-    testkit::until("it is a voter", async || second.client().put(put()).await.ok()).await;
+    testkit::until("it is a voter", async || second.client().put(put_request("name", "joe")).await.ok()).await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     std::fs::remove_dir_all(directory.join("data/m2")).expect("it exists");
     std::fs::create_dir_all(directory.join("data/m2/restore.partial")).expect("a directory");
@@ -281,7 +277,10 @@ async fn sigusr1_restarts_killed_members() {
         playground.wait_for("out", &format!("member m{number} restarted, pid ")).await;
         let port = ports.port(0) + 10 * (number - 1);
         let member = Member::new("m", testkit::our_program(), &directory, port, port + 1);
-        testkit::until("the member accepts writes", async || member.client().put(put()).await.ok()).await;
+        testkit::until("the member accepts writes", async || {
+            member.client().put(put_request("name", "joe")).await.ok()
+        })
+        .await;
     }
     // With all members running, the signal has no effect.
     playground.process().signal(Signal::USR1);
@@ -356,7 +355,8 @@ async fn the_playground_leaves_no_member_behind() {
     let process = Some(process.expect("the program starts"));
     let mut playground = Playground { directory: directory.to_path_buf(), process };
     let first = Member::new("m", testkit::our_program(), &directory, ports.port(0), ports.port(1));
-    testkit::until("the member accepts writes", async || first.client().put(put()).await.ok()).await;
+    testkit::until("the member accepts writes", async || first.client().put(put_request("name", "joe")).await.ok())
+        .await;
     let ended = playground.end(Signal::INT).expect("it stops on SIGINT");
     assert_eq!(ended.code(), Some(0));
     assert_eq!(running(&directory), []);
@@ -403,7 +403,7 @@ mod timed {
         let playground = Playground::start(&directory, &ports, &[]);
         playground.wait_for_banner().await;
         let survivor = Member::new("m", testkit::our_program(), &directory, ports.port(0), ports.port(1));
-        survivor.client().put(put()).await.expect("a put");
+        survivor.client().put(put_request("name", "joe")).await.expect("a put");
         for number in [2, 3] {
             kill(&directory, number);
         }

@@ -73,12 +73,6 @@ pub async fn metric(of: &Member, page: &str, name: &str) -> i64 {
     value.unwrap_or_else(|| panic!("no {name} in {text}"))
 }
 
-/// Returns the revision.
-async fn put(client: &Client, key: &str, value: impl Into<Bytes>) -> i64 {
-    let request = PutRequest { key: key.to_owned().into(), value: value.into(), ..PutRequest::default() };
-    client.put(request).await.expect("a put").header.expect("a header").revision
-}
-
 fn serializable(key: &'static str) -> RangeRequest {
     RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() }
 }

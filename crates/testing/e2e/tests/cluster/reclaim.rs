@@ -6,7 +6,7 @@ use proto::methods::path;
 use quorate_client::Client;
 use serde_json::Value;
 use testkit::load::Load;
-use testkit::{Cluster, Member, grpc};
+use testkit::{Cluster, Member, grpc, put_request};
 
 const VALUE_BYTES: usize = 1_000_000;
 const FINISHED: &str = "finished scheduled compaction";
@@ -81,7 +81,7 @@ async fn both_finish_under_load_and_keep_the_data() {
 async fn only_an_interrupted_compaction_is_logged_after_a_restart() {
     let mut cluster = Cluster::start("reclaim-restart", 1, &[]).await;
     let client = cluster.client();
-    let revision = client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.expect("a put");
+    let revision = client.put(put_request("k", "")).await.expect("a put");
     let revision = revision.header.expect("a header").revision;
     client.compact(CompactionRequest { revision, physical: true }).await.expect("a compaction");
     for (is_interrupted, lines) in [(false, 1), (true, 2)] {
@@ -107,7 +107,7 @@ async fn snapshots_and_hash_checks_are_logged() {
     let cluster = Cluster::start("reclaim-lines", 1, &flags).await;
     let (client, member) = (cluster.client(), &cluster.members[0]);
     for _ in 0..5 {
-        client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.expect("a put");
+        client.put(put_request("k", "")).await.expect("a put");
     }
     assert!(first_record(member, "saved snapshot to disk").await["snapshot-index"].as_u64() >= Some(5));
     assert_eq!(first_record(member, "finished compaction hash check").await["number-of-hashes-checked"], 0);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS, Member, Ports, Scratch, Stopped, command, grpc};
+use testkit::{Cluster, ELECTIONS, Member, Ports, Scratch, Stopped, command, grpc, put_request};
 
 /// Runs the server with these flags until it exits with an error. Returns the lines that are not log records.
 fn refused(arguments: &[String]) -> Vec<String> {
@@ -346,7 +346,7 @@ async fn an_empty_directory_when_all_start_at_once() {
     // After a restart, each other member must know from its own log that this one has run. One more replicated write
     // records a commit index that covers this.
     cluster.wait_until_consistent().await;
-    let put = PutRequest { key: "after".into(), value: "all".into(), ..PutRequest::default() };
+    let put = put_request("after", "all");
     cluster.client().put(put).await.expect("a put");
     cluster.wait_until_consistent().await;
     let data = cluster.members[lost].data.clone();
@@ -394,7 +394,7 @@ mod with_etcd {
         let mut cluster = Cluster::plan_of("refused-replaced", programs, &[]);
         cluster.start_all();
         cluster.make_leader(0).await;
-        let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
+        let put = put_request("k", "v");
         cluster.client().put(put).await.expect("a put");
         let lost = cluster.id(2).await;
         // The others must know that the member has run.

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use testkit::certificates::unverified_tls;
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS, Member, damage, grpc, http1, until};
+use testkit::{Cluster, ELECTIONS, Member, damage, grpc, http1, put_request, until};
 
 pub const REJOIN: [&str; 2] = ["--auto-rejoin", "--auto-rejoin-interval=0s"];
 const EXISTING: &str = "--initial-cluster-state=existing";
@@ -54,10 +54,6 @@ async fn expect_exit(member: &mut Member, code: i32, text: &str) {
     assert!(!member.data.join("member").exists());
 }
 
-fn put() -> PutRequest {
-    PutRequest { key: "key".into(), ..PutRequest::default() }
-}
-
 #[tokio::test]
 async fn its_own_clients_meet_it_only_as_a_voter() {
     let mut cluster = Cluster::start("rejoin-clients", 3, &REJOIN).await;
@@ -71,7 +67,7 @@ async fn its_own_clients_meet_it_only_as_a_voter() {
         Some(http1::begin(connection, request.map(http_body_util::Full::new)).await.ok()?.status())
     });
     let raw = until("a write over gRPC", async || {
-        let written = grpc::unary::<_, PutResponse>(&grpc::channel(member), path::PUT, put()).await;
+        let written = grpc::unary::<_, PutResponse>(&grpc::channel(member), path::PUT, put_request("key", "")).await;
         // The port is closed at first.
         written.map_err(|status| assert!(!status.message().contains("learner"), "{status}")).ok()
     });
@@ -83,7 +79,8 @@ async fn a_client_of_another_member_notices_nothing() {
     let mut cluster = Cluster::start("rejoin-bystander", 3, &REJOIN).await;
     cluster.make_leader(0).await;
     let client = cluster.members[1].client();
-    let mut watch = client.watch(WatchCreateRequest { key: put().key, start_revision: 1, ..Default::default() });
+    let mut watch =
+        client.watch(WatchCreateRequest { key: put_request("key", "").key, start_revision: 1, ..Default::default() });
     let listed = client.member_list(proto::etcdserverpb::MemberListRequest { linearizable: true }).await;
     let term = listed.expect("a list").header.expect("a header").raft_term;
     let old = wipe(&mut cluster, 2).await;
@@ -91,7 +88,7 @@ async fn a_client_of_another_member_notices_nothing() {
     let mut revision = 1;
     let write = async || {
         revision += 1;
-        let header = client.put(put()).await.expect("no write fails").header.expect("a header");
+        let header = client.put(put_request("key", "")).await.expect("no write fails").header.expect("a header");
         assert_eq!((header.revision, header.raft_term), (revision, term));
         let event = until("an event", async || watch.recv().await.expect("the watch continues")?.events.pop()).await;
         assert_eq!(event.kv.expect("a key").mod_revision, revision);
@@ -326,7 +323,7 @@ mod timed {
         damage::copy(&data, &image);
         damage::wipe(&data);
         for member in &mut cluster.members[..2] {
-            member.client().put(put()).await.expect("a put");
+            member.client().put(put_request("key", "")).await.expect("a put");
         }
         for member in &mut cluster.members[..2] {
             member.signal(Signal::TERM);
@@ -401,7 +398,7 @@ mod timed {
     #[tokio::test]
     async fn kills_at_each_step_do_not_stop_the_return() {
         let mut cluster = Cluster::start("rejoin-kills", 3, &[&REJOIN[..], &SHORT].concat()).await;
-        cluster.client().put(put()).await.expect("a put");
+        cluster.client().put(put_request("key", "")).await.expect("a put");
         for (logger, text) in [(0, "replacing a member"), (2, "serving peer traffic"), (2, "published local member")] {
             for victims in [&[0][..], &[2], &[0, 1, 2]] {
                 cluster.make_leader(0).await;

@@ -4,7 +4,7 @@ use crate::SHORT;
 use crate::records::NO_QUORUM;
 use proto::etcdserverpb::PutRequest;
 use std::time::Duration;
-use testkit::{Cluster, Member, until};
+use testkit::{Cluster, Member, put_request, until};
 
 /// Starts the member while its peers are down, and returns whether it answers after twice the usual wait.
 async fn answers_alone(member: &mut Member) -> bool {
@@ -21,7 +21,7 @@ async fn answers_alone(member: &mut Member) -> bool {
 
 /// Only a member that knows of its publication answers alone. The log records that commit with the next entry.
 async fn put_at(member: &Member) {
-    member.client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.unwrap();
+    member.client().put(put_request("k", "")).await.unwrap();
 }
 
 #[tokio::test]

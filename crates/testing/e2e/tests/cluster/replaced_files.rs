@@ -1,7 +1,7 @@
 //! An operator moves, replaces or deletes the files of a running member.
 
-use crate::wal_dir::{put, restore, run_in, set_wal_dir, start_and_expect};
-use testkit::Cluster;
+use crate::wal_dir::{restore, run_in, set_wal_dir, start_and_expect};
+use testkit::{Cluster, put};
 
 /// A running member with the key `first`, its data in `m1`, and its log in `wal/log` if `has_wal_dir`.
 async fn running(has_wal_dir: bool) -> Cluster {
@@ -11,7 +11,7 @@ async fn running(has_wal_dir: bool) -> Cluster {
         set_wal_dir(&mut cluster.members[0], &cluster.directory.join("wal"));
     }
     start_and_expect(&mut cluster, &[]).await;
-    put(&cluster.client(), "first").await;
+    put(&cluster.client(), "first", "").await;
     cluster
 }
 
@@ -32,7 +32,7 @@ async fn a_directory_that_is_restored_under_a_running_member_starts() {
     let mut cluster = running(false).await;
     run_in(&cluster, "cp -a m1 backup; mv m1 old; mkdir m1");
     logs(&cluster, "m1 was moved to").await;
-    put(&cluster.client(), "second").await;
+    put(&cluster.client(), "second", "").await;
     let member = &cluster.members[0];
     restore(&cluster.directory.join("backup"), member, &member.data, None).expect("the backup is valid");
     exits(&mut cluster, "m1 was replaced by another directory").await;
@@ -48,7 +48,7 @@ async fn a_move_can_be_undone_and_a_backup_of_hard_links_is_harmless() {
     let mut cluster = running(true).await;
     run_in(&cluster, "cp -al m1 links; cp -al wal wal-links; rm wal/log/owner; mv wal away");
     logs(&cluster, "log was moved to").await;
-    put(&cluster.client(), "second").await;
+    put(&cluster.client(), "second", "").await;
     run_in(&cluster, "ln -s away wal");
     logs(&cluster, "is at its original path again").await;
     cluster.members[0].crash();
@@ -71,7 +71,7 @@ async fn a_member_exits_when_its_files_are_lost() {
     for (has_wal_dir, script, cause) in cases {
         let mut cluster = running(has_wal_dir).await;
         run_in(&cluster, "cp -a m1 copy");
-        put(&cluster.client(), "second").await;
+        put(&cluster.client(), "second", "").await;
         run_in(&cluster, script);
         exits(&mut cluster, cause).await;
     }

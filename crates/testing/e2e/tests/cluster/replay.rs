@@ -3,7 +3,7 @@
 use crate::migration::etcdctl;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest};
 use testkit::damage::{self, Log};
-use testkit::{Cluster, ELECTIONS, Member, changes, http1, until};
+use testkit::{Cluster, ELECTIONS, Member, changes, http1, put_request, until};
 
 const UNCHECKED: &str = "--strict-reconfig-check=false";
 
@@ -69,7 +69,7 @@ async fn grow_and_repair(title: &str, records_limit: bool) {
     cluster.leader().await;
     cluster.members[0].logged("store-from-log").await;
     assert_eq!(roles(&cluster.members[0]).await, before);
-    cluster.members[0].client().put(PutRequest { key: "a".into(), ..PutRequest::default() }).await.expect("a put");
+    cluster.members[0].client().put(put_request("a", "")).await.expect("a put");
     cluster.wait_until_consistent().await;
 }
 

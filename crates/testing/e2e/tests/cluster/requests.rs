@@ -4,7 +4,7 @@ use proto::etcdserverpb::compare::{CompareResult, CompareTarget};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
-use testkit::{Cluster, Member, grpc};
+use testkit::{Cluster, Member, grpc, put_request};
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -46,10 +46,6 @@ async fn send(channel: &Channel, call: Call) -> Result<(), Status> {
     }
 }
 
-fn put(key: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), value: "value".into(), ..PutRequest::default() }
-}
-
 fn range(key: &'static str, revision: i64) -> RangeRequest {
     RangeRequest { key: key.into(), revision, ..RangeRequest::default() }
 }
@@ -67,15 +63,13 @@ fn txn(success: Vec<Request>) -> Call {
 }
 
 fn many_puts(count: usize) -> Vec<RequestOp> {
-    (0..count)
-        .map(|number| op(Request::RequestPut(PutRequest { key: format!("k{number}").into(), ..PutRequest::default() })))
-        .collect()
+    (0..count).map(|number| op(Request::RequestPut(put_request(format!("k{number}"), "")))).collect()
 }
 
 /// Revisions 2 to 6 are puts of `key`; the history before 4 is compacted; lease 7 exists.
 async fn prepare(channel: &Channel) {
     for _ in 2..=6 {
-        send(channel, Call::Put(put("key"))).await.expect("a put");
+        send(channel, Call::Put(put_request("key", "value"))).await.expect("a put");
     }
     send(channel, Call::Compact(CompactionRequest { revision: 4, physical: false })).await.expect("a compaction");
     send(channel, Call::Grant(LeaseGrantRequest { id: 7, ttl: 600 })).await.expect("a lease");
@@ -92,8 +86,7 @@ const ABSENT: &str = "etcdserver: key not found";
 
 /// Title, request, code, message.
 fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
-    let large =
-        |bytes: usize| PutRequest { key: "large".into(), value: vec![7; bytes].into(), ..PutRequest::default() };
+    let large = |bytes: usize| put_request("large", vec![7; bytes]);
     let compare = |key: &'static str| Compare {
         key: key.into(),
         target: CompareTarget::Version.into(),
@@ -107,30 +100,30 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
         ("range without key", Call::Range(range("", 0)), 3, NO_KEY),
         ("range in the future", Call::Range(range("key", 7)), 11, FUTURE),
         ("range in the compacted past", Call::Range(range("key", 3)), 11, COMPACTED),
-        ("put without key", Call::Put(put("")), 3, NO_KEY),
+        ("put without key", Call::Put(put_request("", "value")), 3, NO_KEY),
         ("put too large for the log", Call::Put(large(1_572_864)), 3, TOO_LARGE),
-        ("put with an unknown lease", Call::Put(PutRequest { lease: 99, ..put("key") }), 5, NO_LEASE),
+        ("put with an unknown lease", Call::Put(PutRequest { lease: 99, ..put_request("key", "value") }), 5, NO_LEASE),
         (
             "put that keeps the value of a missing key",
-            Call::Put(PutRequest { value: "".into(), ignore_value: true, ..put("absent") }),
+            Call::Put(PutRequest { value: "".into(), ignore_value: true, ..put_request("absent", "value") }),
             3,
             ABSENT,
         ),
         (
             "put that keeps the lease of a missing key",
-            Call::Put(PutRequest { ignore_lease: true, ..put("absent") }),
+            Call::Put(PutRequest { ignore_lease: true, ..put_request("absent", "value") }),
             3,
             ABSENT,
         ),
         (
             "put that keeps and gives a value",
-            Call::Put(PutRequest { ignore_value: true, ..put("key") }),
+            Call::Put(PutRequest { ignore_value: true, ..put_request("key", "value") }),
             3,
             "etcdserver: value is provided",
         ),
         (
             "put that keeps and gives a lease",
-            Call::Put(PutRequest { ignore_lease: true, lease: 7, ..put("key") }),
+            Call::Put(PutRequest { ignore_lease: true, lease: 7, ..put_request("key", "value") }),
             3,
             "etcdserver: lease is provided",
         ),
@@ -148,10 +141,15 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
             3,
             TOO_MANY,
         ),
-        ("txn that puts twice", txn(vec![Request::RequestPut(put("a")), Request::RequestPut(put("a"))]), 3, TWICE),
+        (
+            "txn that puts twice",
+            txn(vec![Request::RequestPut(put_request("a", "value")), Request::RequestPut(put_request("a", "value"))]),
+            3,
+            TWICE,
+        ),
         (
             "txn that puts what it deletes",
-            txn(vec![Request::RequestDeleteRange(delete("a", "c")), Request::RequestPut(put("b"))]),
+            txn(vec![Request::RequestDeleteRange(delete("a", "c")), Request::RequestPut(put_request("b", "value"))]),
             3,
             TWICE,
         ),
@@ -161,7 +159,7 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
             3,
             NO_KEY,
         ),
-        ("txn that puts no key", txn(vec![Request::RequestPut(put(""))]), 3, NO_KEY),
+        ("txn that puts no key", txn(vec![Request::RequestPut(put_request("", "value"))]), 3, NO_KEY),
         (
             "txn with an empty operation",
             Call::Txn(TxnRequest { success: vec![RequestOp { request: None }], ..TxnRequest::default() }),
@@ -172,13 +170,13 @@ fn bad_requests() -> Vec<(&'static str, Call, i32, &'static str)> {
         ("txn that reads the compacted past", txn(vec![Request::RequestRange(range("key", 3))]), 11, COMPACTED),
         (
             "txn that writes and reads the future",
-            txn(vec![Request::RequestPut(put("a")), Request::RequestRange(range("key", 9))]),
+            txn(vec![Request::RequestPut(put_request("a", "value")), Request::RequestRange(range("key", 9))]),
             11,
             FUTURE,
         ),
         (
             "txn with an unknown lease",
-            txn(vec![Request::RequestPut(PutRequest { lease: 99, ..put("a") })]),
+            txn(vec![Request::RequestPut(PutRequest { lease: 99, ..put_request("a", "value") })]),
             5,
             NO_LEASE,
         ),
@@ -246,7 +244,7 @@ async fn refused_before_it_is_read() {
     let sorted = RangeRequest { sort_order: 9, ..range("key", 0) };
     let status = send(&channel, Call::Range(sorted)).await.expect_err("no such order");
     assert_eq!((status.code() as i32, status.message()), (3, "etcdserver: invalid sort option"));
-    let huge = PutRequest { key: "huge".into(), value: vec![7; 3 << 20].into(), ..PutRequest::default() };
+    let huge = put_request("huge", vec![7; 3 << 20]);
     let status = send(&channel, Call::Put(huge)).await.expect_err("above the message size limit");
     assert_eq!(status.code() as i32, 8);
     assert!(status.message().starts_with("grpc: received message larger than max"), "{}", status.message());

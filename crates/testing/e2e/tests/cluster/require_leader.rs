@@ -5,16 +5,12 @@ use proto::etcdserverpb::*;
 use proto::methods::path;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, ELECTIONS, grpc};
+use testkit::{Cluster, ELECTIONS, grpc, put_request};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 fn get() -> RangeRequest {
     RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() }
-}
-
-fn put(value: &'static str) -> PutRequest {
-    PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() }
 }
 
 fn watch() -> WatchCreateRequest {
@@ -25,7 +21,7 @@ fn watch() -> WatchCreateRequest {
 async fn refuse_without_a_leader() -> Duration {
     let mut cluster = Cluster::start("require-leader", 3, &ELECTIONS).await;
     let (client, channel) = (cluster.members[0].client(), grpc::channel(&cluster.members[0]));
-    client.put(put("before")).await.expect("a put");
+    client.put(put_request("k", "before")).await.expect("a put");
     let served = async || grpc::requiring_leader(&channel, path::RANGE, get()).await.ok();
     let found: RangeResponse = testkit::until("a call is served while there is a leader", served).await;
     assert_eq!(found.count, 1);
@@ -41,7 +37,7 @@ async fn refuse_without_a_leader() -> Duration {
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) };
     let refused: [Option<Status>; 5] = [
         grpc::requiring_leader::<_, RangeResponse>(&channel, path::RANGE, get()).await.err(),
-        grpc::requiring_leader::<_, PutResponse>(&channel, path::PUT, put("lost")).await.err(),
+        grpc::requiring_leader::<_, PutResponse>(&channel, path::PUT, put_request("k", "lost")).await.err(),
         grpc::requiring_leader::<_, LeaseLeasesResponse>(&channel, path::LEASE_LEASES, LeaseLeasesRequest {})
             .await
             .err(),
@@ -65,7 +61,7 @@ async fn refuse_without_a_leader() -> Duration {
     assert_eq!(&found.kvs[0].value[..], b"before");
     cluster.members[1].start();
     cluster.leader().await;
-    client.put(put("after")).await.expect("a put");
+    client.put(put_request("k", "after")).await.expect("a put");
     let response = testkit::in_time("a response", watched.recv()).await;
     let response = response.expect("the stream is open").expect("the stream is open");
     assert_eq!(&response.events[0].kv.as_ref().expect("a key").value[..], b"after");
@@ -115,7 +111,7 @@ async fn a_watch_is_accepted_while_a_killed_leader_is_replaced() {
     let leader = cluster.leader().await;
     let [remaining, paused] = cluster.others(leader)[..] else { unreachable!() };
     let channel = grpc::channel(&cluster.members[remaining]);
-    cluster.members[remaining].client().put(put("before")).await.expect("a put");
+    cluster.members[remaining].client().put(put_request("k", "before")).await.expect("a put");
     // The election cannot end without this member.
     cluster.members[paused].signal(Signal::STOP);
     cluster.members[leader].crash();

@@ -2,8 +2,8 @@
 
 use proto::etcdserverpb::{MemberListRequest, PutRequest};
 use std::ops::Range;
-use testkit::load::{Acknowledged, expect_all};
-use testkit::{Cluster, Member, TIMEOUT, command, http1, ours, until};
+use testkit::load::{Load, expect_all};
+use testkit::{Cluster, Member, TIMEOUT, command, http1, ours, put_request, until};
 use tokio::sync::watch;
 
 /// Those of the Helm chart.
@@ -43,24 +43,6 @@ async fn await_size(cluster: &Cluster, size: usize) {
     }
 }
 
-/// Writes through all members until `stop` is true. Also returns the errors.
-async fn write(
-    client: quorate_client::Client,
-    title: String,
-    stop: watch::Receiver<bool>,
-) -> (Acknowledged, Vec<String>) {
-    let (client, mut acknowledged, mut errors) = (client.with_timeout(Some(TIMEOUT)), Acknowledged::new(), Vec::new());
-    while !*stop.borrow() {
-        let key = format!("{title}/{}", acknowledged.len() + errors.len());
-        let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };
-        match client.put(put).await {
-            Ok(response) => _ = acknowledged.insert(key, response.header.expect("a header").revision),
-            Err(error) => errors.push(error.to_string()),
-        }
-    }
-    (acknowledged, errors)
-}
-
 /// Goes from one member to three and back, twice, and checks the acknowledged writes. Returns the errors of the others.
 async fn grow_and_shrink() -> Vec<String> {
     let mut failed = Vec::new();
@@ -75,19 +57,14 @@ async fn grow_and_shrink() -> Vec<String> {
         start(&mut cluster, 1..3);
         await_size(&cluster, 3).await;
         cluster.make_leader(2).await;
-        let stop = watch::Sender::new(false);
-        let writers =
-            [0, 1, 2].map(|it| tokio::spawn(write(cluster.client(), format!("{title}/{it}"), stop.subscribe())));
+        let load = Load::through([0, 1, 2].map(|_| cluster.client()), title, std::time::Duration::ZERO);
         assert!(resize(&cluster, &[&one]).await.unwrap().contains("Done. Voters: 1, learners: 0."));
         for member in &mut cluster.members[1..] {
             assert!(member.ended().await.status.success());
         }
-        stop.send_replace(true);
-        for writer in writers {
-            let (acknowledged, errors) = writer.await.unwrap();
-            expect_all(&cluster.members[0].client(), title, &acknowledged).await;
-            failed.extend(errors);
-        }
+        let (acknowledged, errors) = load.stop_with_errors().await;
+        expect_all(&cluster.members[0].client(), title, &acknowledged).await;
+        failed.extend(errors);
     }
     failed
 }
@@ -130,7 +107,7 @@ async fn start_early(name: &str, flag: &str) {
     let mut cluster = Cluster::plan(name, 3, &[&FLAGS[..], &["--max-learners=1", flag]].concat());
     start(&mut cluster, 0..1);
     await_size(&cluster, 1).await;
-    cluster.client().put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.unwrap();
+    cluster.client().put(put_request("key", "")).await.unwrap();
     start(&mut cluster, 1..3);
     for member in &cluster.members[1..] {
         member.logged("\"awaited\":\"m1\"").await;
@@ -179,7 +156,7 @@ async fn a_member_serves_while_it_announces_its_removal_and_stays_if_that_is_can
     let client = member.client().with_timeout(None);
     let removal = tokio::spawn(async move { client.member_remove(id).await });
     readiness(503).await;
-    member.client().put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.unwrap();
+    member.client().put(put_request("key", "")).await.unwrap();
     removal.abort();
     readiness(200).await;
     await_size(&cluster, 2).await;

@@ -3,15 +3,10 @@
 use proto::etcdserverpb::PutRequest;
 use std::path::PathBuf;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, Member, command, damage, ours};
+use testkit::{Cluster, Member, command, damage, ours, put_eventually};
 
 const MARKER: &str = "member/rolled-back";
 const ADVICE: &str = "A disk was rolled back";
-
-async fn put(member: &Member, key: &'static str) {
-    let put = PutRequest { key: key.into(), ..PutRequest::default() };
-    testkit::until("a put succeeds", async || member.client().put(put.clone()).await.ok()).await;
-}
 
 fn image(member: &Member) -> PathBuf {
     member.data.with_extension("image")
@@ -34,13 +29,13 @@ async fn with_images(mut cluster: Cluster) -> Cluster {
     cluster.start_all();
     cluster.make_leader(0).await;
     for member in &cluster.members {
-        put(member, "old").await;
+        put_eventually(&member.client(), "old", "").await;
     }
     // The images must be equal. Otherwise a majority of older ones can overwrite entries that the newest has committed.
     cluster.wait_until_consistent().await;
     cluster.members.iter().for_each(take_image);
     for member in &cluster.members {
-        put(member, "new").await;
+        put_eventually(&member.client(), "new", "").await;
         // This read follows the acknowledgement on the same stream.
         testkit::appears(&member.client(), "new").await;
     }
@@ -71,7 +66,7 @@ async fn it_stays_out_without_the_leader_and_can_continue_as_the_last_copy() {
 
     member.flags(&["--force-new-cluster"]);
     member.start();
-    put(member, "forced").await;
+    put_eventually(&member.client(), "forced", "").await;
     testkit::appears(&member.client(), "old").await;
     assert!(!member.data.join(MARKER).exists());
 }
@@ -87,7 +82,7 @@ async fn all_members_are_rolled_back_in_turn_and_start_without_their_markers() {
     cluster.members.iter_mut().for_each(|member| member.flags(&crate::SHORT));
     roll_back(&mut cluster.members[0]);
     cluster.start_all();
-    put(&cluster.members[2], "later").await;
+    put_eventually(&cluster.members[2].client(), "later", "").await;
     testkit::appears(&cluster.client(), "old").await;
     testkit::disappears(&cluster.client(), "new").await;
     cluster.wait_until_consistent().await;

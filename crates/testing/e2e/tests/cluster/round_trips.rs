@@ -6,7 +6,7 @@ use crate::proxies::metric;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, RangeRequest};
 use proto::methods::path;
 use quorate_client::Client;
-use testkit::{Cluster, grpc, until};
+use testkit::{Cluster, get_request, grpc, put_request, until};
 
 const LEASE: i64 = 7;
 const TTL: i64 = 600;
@@ -30,7 +30,7 @@ pub async fn start(mut cluster: Cluster) -> Cluster {
 }
 
 async fn read(client: &Client) -> i64 {
-    let response = client.range(RangeRequest { key: "key".into(), ..RangeRequest::default() }).await.expect("a read");
+    let response = client.range(get_request("key")).await.expect("a read");
     response.header.expect("a header").revision
 }
 
@@ -50,7 +50,7 @@ async fn renew(cluster: &Cluster, member: usize, count: usize) {
 pub async fn expect_reads_without_a_round(cluster: &Cluster) {
     let [leader, follower] = [0, 1].map(|number| cluster.members[number].client());
     for _ in 0..50 {
-        let written = leader.put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.expect("a put");
+        let written = leader.put(put_request("key", "")).await.expect("a put");
         assert_eq!(read(&follower).await, written.header.expect("a header").revision);
     }
 

@@ -3,25 +3,17 @@
 use crate::rejoin::{REJOIN, expect_voter, wipe};
 use std::time::Duration;
 use testkit::Cluster;
-use tokio::net::{TcpListener, TcpStream};
+use testkit::relay::Relay;
 
 const DELAY: Duration = Duration::from_millis(1200);
 
 /// Forwards each connection to `port` after the delay, and returns the URL of this relay.
 async fn slow_relay(port: u16) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-
-    tokio::spawn(async move {
-        while let Ok((mut caller, _)) = listener.accept().await {
-            tokio::spawn(async move {
-                tokio::time::sleep(DELAY).await;
-                let mut peer = TcpStream::connect(("127.0.0.1", port)).await?;
-                tokio::io::copy_bidirectional(&mut caller, &mut peer).await
-            });
-        }
+    let relay = Relay::start(0, port, async |connection| {
+        tokio::time::sleep(DELAY).await;
+        connection.forward().await
     });
-    url
+    format!("http://{}", relay.await.address)
 }
 
 #[tokio::test]

@@ -2,14 +2,8 @@
 
 use crate::records::first_records;
 use proto::etcdserverpb::PutRequest;
-use testkit::{Cluster, ELECTIONS, Member, http1};
+use testkit::{Cluster, ELECTIONS, Member, http1, put_eventually, put_request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-async fn put(cluster: &Cluster, through: &[usize]) {
-    let client = cluster.client_of(through);
-    let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
-    testkit::until("a put succeeds", async || client.put(put.clone()).await.ok()).await;
-}
 
 #[tokio::test]
 async fn members_restart_while_a_peer_runs_as_another_cluster() {
@@ -20,14 +14,14 @@ async fn members_restart_while_a_peer_runs_as_another_cluster() {
     std::fs::remove_dir_all(&alone.data).unwrap();
     alone.flags(&["--initial-cluster", &alone.pair()]);
     alone.start();
-    put(&cluster, &[2]).await;
+    put_eventually(&cluster.client_of(&[2]), "k", "v").await;
 
     for number in [0, 1] {
         cluster.members[number].start();
         cluster.members[number].logged(MISMATCH).await;
     }
     for number in [0, 1] {
-        put(&cluster, &[number]).await;
+        put_eventually(&cluster.client_of(&[number]), "k", "v").await;
         let line = &first_records(&cluster.members[number], MISMATCH, 1).await[0];
         assert!(line["remote-peer-cluster-id"].is_string(), "{line}");
         assert_ne!(line["remote-peer-cluster-id"], line["local-member-cluster-id"]);
@@ -49,25 +43,25 @@ async fn members_restart_while_the_wiped_first_member_runs_alone() {
         cluster.members[number].start();
         testkit::until("it is promoted", async || client.member_promote(id).await.ok()).await;
     }
-    put(&cluster, &[1]).await;
+    put_eventually(&cluster.client_of(&[1]), "k", "v").await;
     cluster.wait_until_consistent().await;
     cluster.kill_all_when_durable().await;
     std::fs::remove_dir_all(&cluster.members[0].data).unwrap();
     cluster.members[0].start();
-    put(&cluster, &[0]).await;
+    put_eventually(&cluster.client_of(&[0]), "k", "v").await;
     let alone = cluster.members[0].status().await.expect("it is running");
 
     [1, 2].into_iter().for_each(|number| cluster.members[number].start());
     cluster.members[0].logged("they serve separate data").await;
     for number in [1, 2] {
-        put(&cluster, &[number]).await;
+        put_eventually(&cluster.client_of(&[number]), "k", "v").await;
     }
     let (from, cluster_id) = (cluster.id(1).await, alone.header.expect("a header").cluster_id);
     assert_eq!(chain_status(&cluster.members[0], from, cluster_id).await, 404);
     let after = cluster.members[0].status().await.expect("it is running");
     assert_eq!((after.leader, after.raft_term), (alone.leader, alone.raft_term));
     // Its history is unconfirmed, and the others prove an older one.
-    let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+    let put = put_request("k", "");
     let refusal = async || cluster.members[0].client().put(put.clone()).await.err();
     assert!(testkit::until("it stops serving", refusal).await.has_message("etcdserver: corrupt cluster"));
 }
@@ -91,7 +85,7 @@ async fn a_running_quorum_outlasts_a_peer_that_forces_a_new_cluster() {
     cluster.members[2].start();
     for number in [0, 1] {
         cluster.members[number].logged("but a quorum confirms that it was not").await;
-        put(&cluster, &[number]).await;
+        put_eventually(&cluster.client_of(&[number]), "k", "v").await;
     }
     assert_eq!(chain_status(&cluster.members[2], header.member_id, header.cluster_id).await, 410);
 

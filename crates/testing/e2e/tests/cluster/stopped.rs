@@ -4,7 +4,7 @@ use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCrea
 use quorate_client::{Client, Config};
 use rustix::process::Signal;
 use std::time::Duration;
-use testkit::Cluster;
+use testkit::{Cluster, get_request, put_request};
 
 /// Longer than any test runs.
 const FOR_EVER: Duration = Duration::from_secs(100_000);
@@ -22,10 +22,10 @@ async fn clients_skip_a_paused_member() {
         config.connect_timeout = FOR_EVER;
         let client = Client::new(config).expect("the endpoints are well-formed");
         let asked = async {
-            let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+            let put = put_request("k", "");
             let written = client.put(put).await?.header.expect("a header").revision;
-            client.range(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await?;
-            client.range_stream(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await?;
+            client.range(get_request("k")).await?;
+            client.range_stream(get_request("k")).await?;
             let create =
                 WatchCreateRequest { key: "k".into(), start_revision: written, ..WatchCreateRequest::default() };
             let response = client.watch(create).recv().await?.expect("the watch is open");

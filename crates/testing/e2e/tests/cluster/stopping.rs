@@ -81,19 +81,6 @@ mod timed {
         testkit::assert_in_time("another leader", stop_leaders().await, Duration::from_millis(500));
     }
 
-    /// Sends puts sequentially until `stop` is set. None may fail.
-    async fn put_all(client: Client, prefix: String, count: Arc<AtomicUsize>, stop: Arc<AtomicBool>) -> Acknowledged {
-        let mut acknowledged = Acknowledged::new();
-        while !stop.load(Ordering::Relaxed) {
-            let key = format!("{prefix}/{:08}", acknowledged.len());
-            let put = PutRequest { key: key.clone().into(), value: key.clone().into(), ..PutRequest::default() };
-            let put = client.put(put).await.unwrap_or_else(|error| panic!("{key}: {error}"));
-            acknowledged.insert(key, put.header.expect("a put has a header").revision);
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-        acknowledged
-    }
-
     /// A stopping member finishes the requests that it has started and rejects the rest, which clients retry. A put
     /// that was applied twice would have a later revision than its response.
     ///
@@ -104,20 +91,11 @@ mod timed {
         const WRITERS: usize = 8;
         const STOPS: usize = 6;
         let mut cluster = Cluster::start("no-put-fails", 3, &[]).await;
-        let (count, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
-        let mut writers = Vec::new();
-        for client in 0..CLIENTS {
-            // Writers of one client share its connections.
-            let shared = cluster.client();
-            for writer in 0..WRITERS {
-                let prefix = format!("load/{client}-{writer}");
-                writers.push(tokio::spawn(put_all(shared.clone(), prefix, count.clone(), stop.clone())));
-            }
-        }
+        // Writers of one client share its connections.
+        let clients = (0..CLIENTS).flat_map(|_| vec![cluster.client(); WRITERS]);
+        let writers = Load::through(clients, "load", Duration::ZERO);
         for round in 0..STOPS {
-            let seen = count.load(Ordering::Relaxed);
-            testkit::until("more puts succeed", async || (count.load(Ordering::Relaxed) > seen + 500).then_some(()))
-                .await;
+            writers.wait_for_writes(500).await;
             let leader = cluster.leader().await;
             let chosen = cluster.others(leader)[round % 2];
             cluster.members[chosen].signal(Signal::TERM);
@@ -125,11 +103,9 @@ mod timed {
             cluster.members[chosen].start();
             cluster.leader().await;
         }
-        stop.store(true, Ordering::Relaxed);
-        let mut acknowledged = Acknowledged::new();
-        for writer in writers {
-            acknowledged.append(&mut writer.await.expect("no put fails"));
-        }
+
+        let (acknowledged, errors) = writers.stop_with_errors().await;
+        assert_eq!(errors, [""; 0]);
         load::expect_all(&cluster.client(), "load", &acknowledged).await;
         cluster.wait_until_consistent().await;
     }

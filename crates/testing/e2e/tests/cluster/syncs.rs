@@ -4,15 +4,11 @@
 
 use proto::etcdserverpb::PutRequest;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, Member, Ports, SlowDisk, until};
+use testkit::{Cluster, Member, Ports, SlowDisk, put_request, until};
 
 const DELAY: Duration = Duration::from_millis(100);
 /// The log has separate paths for short and long entries.
 const VALUE_BYTES: [usize; 3] = [1, 1, 128 << 10];
-
-fn put(size: usize) -> PutRequest {
-    PutRequest { key: "key".into(), value: vec![b'x'; size].into(), ..PutRequest::default() }
-}
 
 /// Starts members that have only these flags, besides their names, directories and URLs.
 async fn start(count: usize, flags: &[&str]) -> (Cluster, Vec<SlowDisk>) {
@@ -36,7 +32,7 @@ async fn fastest_write(cluster: &Cluster, disks: &[SlowDisk], slow: &[usize]) ->
         for size in VALUE_BYTES {
             let write = async || {
                 let begun = Instant::now();
-                client.put(put(size)).await.ok().map(|_| begun.elapsed())
+                client.put(put_request("key", vec![b'x'; size])).await.ok().map(|_| begun.elapsed())
             };
             fastest = fastest.min(until("a write is acknowledged", write).await);
         }
@@ -75,7 +71,7 @@ async fn a_write_waits_for_a_disk_that_hangs() {
     let (cluster, disks) = start(1, &[]).await;
     let client = cluster.client();
     disks[0].hang(&cluster.members[0].data);
-    let write = tokio::spawn(async move { client.put(put(1)).await });
+    let write = tokio::spawn(async move { client.put(put_request("key", vec![b'x'; 1])).await });
     until("a call is blocked", async || (disks[0].affected_calls() > 0).then_some(())).await;
     assert!(!write.is_finished());
     disks[0].release();

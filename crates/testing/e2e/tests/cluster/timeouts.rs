@@ -5,7 +5,7 @@ use proto::etcdserverpb::{MoveLeaderRequest, MoveLeaderResponse, PutRequest, Put
 use proto::methods::path;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
-use testkit::{Cluster, ELECTIONS, grpc, http1};
+use testkit::{Cluster, ELECTIONS, get_request, grpc, http1, put_request};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -16,7 +16,7 @@ type Waiting = JoinHandle<Result<PutResponse, Status>>;
 /// Starts a put in the background.
 fn put(channel: &Channel) -> Waiting {
     let channel = channel.clone();
-    let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+    let put = put_request("k", "");
     tokio::spawn(async move { grpc::unary(&channel, path::PUT, put).await })
 }
 
@@ -74,7 +74,7 @@ async fn a_proposal_that_waits_for_a_majority_is_applied_once() {
 
 /// The key's version, as read through this member.
 async fn versions(cluster: &Cluster, number: usize) -> i64 {
-    let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
+    let range = get_request("k");
     let read = cluster.members[number].client().range(range).await.expect("the cluster serves");
     read.kvs.first().map_or(0, |kv| kv.version)
 }

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use std::fs::File;
 use std::io::{PipeReader, Read};
 use std::os::unix::process::ExitStatusExt;
-use testkit::{Cluster, Member, Process, command, http1, until};
+use testkit::{Cluster, Member, Process, command, http1, put_request, until};
 
 /// Starts the process with a full pipe as its stdout and stderr.
 fn start_unread(member: &Member) -> (Process, PipeReader) {
@@ -17,7 +17,7 @@ fn start_unread(member: &Member) -> (Process, PipeReader) {
 
 async fn wait_until_serving(member: &Member) {
     until("it serves", async || member.status().await).await;
-    member.client().put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.expect("a put");
+    member.client().put(put_request("key", "")).await.expect("a put");
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use serde_json::Value;
 use testkit::v2::{self, ENABLE, succeed, wait};
-use testkit::{Cluster, ELECTIONS, http1, until};
+use testkit::{Cluster, ELECTIONS, http1, put_request, until};
 
 /// Runs this many clients on each member at the same time.
 async fn on_all_members<T>(cluster: &Cluster, count: usize, client: impl AsyncFn(u16, usize) -> T) -> Vec<T> {
@@ -231,7 +231,7 @@ async fn the_wait_for_a_lock_outlasts_a_compaction_and_a_restart() {
     ] {
         succeed(port, line).await;
     }
-    client.put(PutRequest { key: "v3".into(), ..PutRequest::default() }).await.expect("a put");
+    client.put(put_request("v3", "")).await.expect("a put");
     client.compact(CompactionRequest { revision: 6, physical: true }).await.expect("a compaction");
     cluster.wait_until_consistent().await;
     cluster.members[follower].client().defragment().await.expect("the compacted records are removed");

@@ -6,15 +6,10 @@ use quorate_client::Client;
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use testkit::{Cluster, Member, TIMEOUT, command};
+use testkit::{Cluster, Member, TIMEOUT, command, put};
 
 /// A script that waits until the clock of the file system has advanced.
 const CLOCK_ADVANCES: &str = "touch then; for _ in $(seq 10000); do touch now; [ now -nt then ] && break; done";
-
-pub async fn put(client: &Client, key: &str) {
-    let put = PutRequest { key: key.to_owned().into(), ..PutRequest::default() };
-    client.put(put).await.expect("a put");
-}
 
 /// Starts the member and checks that it has these keys.
 pub async fn start_and_expect(cluster: &mut Cluster, keys: &[&str]) {
@@ -81,7 +76,7 @@ async fn serves(cluster: &mut Cluster, data: &str, wal: Option<&str>, keys: &[&s
     start_and_expect(cluster, keys).await;
     let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
     assert_eq!(cluster.client().range(all).await.expect("a range").count, keys.len() as i64, "{data}, {wal:?}");
-    put(&cluster.client(), key).await;
+    put(&cluster.client(), key, "").await;
     cluster.members[0].crash();
 }
 
@@ -115,7 +110,7 @@ async fn from_the_first_start() {
     let wal = cluster.directory.join("wal");
     set_wal_dir(&mut cluster.members[0], &wal);
     start_and_expect(&mut cluster, &[]).await;
-    put(&cluster.client(), "first").await;
+    put(&cluster.client(), "first", "").await;
     assert_eq!(files(&wal.join("log")), 1);
 
     // A copy of the data directory refers to the same log.
@@ -130,7 +125,7 @@ async fn from_the_first_start() {
     cluster.members[0].crash();
     unset_wal_dir(&mut cluster.members[0]);
     start_and_expect(&mut cluster, &["first"]).await;
-    put(&cluster.client(), "second").await;
+    put(&cluster.client(), "second", "").await;
     cluster.members[0].crash();
     set_wal_dir(&mut cluster.members[0], &wal);
     start_and_expect(&mut cluster, &["first", "second"]).await;
@@ -160,7 +155,7 @@ async fn from_the_first_start() {
 #[tokio::test]
 async fn moved_as_the_error_says() {
     let mut cluster = Cluster::start("wal-dir-later", 1, &[]).await;
-    put(&cluster.client(), "first").await;
+    put(&cluster.client(), "first", "").await;
     cluster.members[0].kill_when_durable().await;
     // Move the log out of the data directory, then to another directory.
     for name in ["it's a disk", "other"] {
@@ -198,7 +193,7 @@ async fn moved_as_the_error_says() {
 #[tokio::test]
 async fn interrupted_before_the_old_log_was_moved_aside() {
     let mut cluster = Cluster::start("wal-dir-both", 1, &[]).await;
-    put(&cluster.client(), "first").await;
+    put(&cluster.client(), "first", "").await;
     cluster.members[0].kill_when_durable().await;
     set_wal_dir(&mut cluster.members[0], &cluster.directory.join("wal"));
     let output = refuses(&mut cluster.members[0]).await;
@@ -214,7 +209,7 @@ async fn interrupted_before_the_old_log_was_moved_aside() {
 #[tokio::test]
 async fn restored_with_the_same_flag() {
     let mut old = Cluster::start("wal-dir-backup", 1, &[]).await;
-    put(&old.client(), "first").await;
+    put(&old.client(), "first", "").await;
     old.members[0].kill_when_durable().await;
     let mut cluster = Cluster::plan("wal-dir-restored", 1, &[]);
     let wal = cluster.directory.join("wal");

@@ -6,7 +6,7 @@ use quorate_client::range::prefix_end;
 use quorate_client::{Client, WatchStream, Watcher};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, ELECTIONS};
+use testkit::{Cluster, ELECTIONS, put, put_request};
 
 fn prefix(text: &str) -> WatchCreateRequest {
     WatchCreateRequest {
@@ -14,11 +14,6 @@ fn prefix(text: &str) -> WatchCreateRequest {
         range_end: prefix_end(text.as_bytes()),
         ..WatchCreateRequest::default()
     }
-}
-
-async fn put(client: &Client, key: &str, value: &str) -> i64 {
-    let put = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
-    client.put(put).await.expect("a put").header.expect("a header").revision
 }
 
 async fn delete(client: &Client, key: &str) -> i64 {
@@ -238,11 +233,7 @@ async fn many_watches_on_one_stream() {
     let writer = cluster.client();
     for chunk in (0..WATCHES).collect::<Vec<_>>().chunks(100) {
         let puts = chunk.iter().map(|&number| proto::etcdserverpb::RequestOp {
-            request: Some(proto::etcdserverpb::request_op::Request::RequestPut(PutRequest {
-                key: key(number).into(),
-                value: "once".into(),
-                ..PutRequest::default()
-            })),
+            request: Some(proto::etcdserverpb::request_op::Request::RequestPut(put_request(key(number), "once"))),
         });
         let txn = proto::etcdserverpb::TxnRequest { success: puts.collect(), ..Default::default() };
         writer.txn(txn).await.expect("a txn");

@@ -8,7 +8,7 @@ use proto::etcdserverpb::{
 };
 use proto::methods::path;
 use std::time::Duration;
-use testkit::{Cluster, Member, grpc, in_time, until};
+use testkit::{Cluster, Member, get_request, grpc, in_time, put_request, until};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::transport::Channel;
@@ -52,12 +52,12 @@ impl Watch {
 
     /// A linearizable read on the connection of the watch.
     async fn read(&self) {
-        let range = RangeRequest { key: "absent".into(), ..RangeRequest::default() };
+        let range = get_request("absent");
         let _: RangeResponse = grpc::unary(&self.channel, path::RANGE, range).await.expect("a range");
     }
 
     async fn put(&self, key: &'static str) -> i64 {
-        let put = PutRequest { key: key.into(), ..PutRequest::default() };
+        let put = put_request(key, "");
         let response: PutResponse = grpc::unary(&self.channel, path::PUT, put).await.expect("a put");
         response.header.expect("a header").revision
     }

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use tempfile::TempDir;
 use testkit::command::{run, succeed};
-use testkit::{Cluster, ELECTIONS, http1, poll, project_root};
+use testkit::{Cluster, ELECTIONS, http1, poll, project_root, put_request};
 
 const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
@@ -139,7 +139,7 @@ async fn a_cpu_profile_has_the_names_of_functions() {
     let (client, port) = (cluster.client(), cluster.members[0].client_port);
     let load = async {
         loop {
-            client.put(PutRequest { key: "key".into(), ..Default::default() }).await.unwrap();
+            client.put(put_request("key", "")).await.unwrap();
         }
     };
     let profile = tokio::select! {

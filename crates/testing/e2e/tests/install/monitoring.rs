@@ -12,7 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use syntax::go::query::escape_value;
 use testkit::certificates::client_tls;
-use testkit::{Cluster, Member, Process, command, http1, in_time, manual, our_program, ours, project_root, until};
+use testkit::{
+    Cluster, Member, Process, command, http1, in_time, manual, our_program, ours, project_root, put_request, until,
+};
 use tls::Pair;
 use tokio::task::JoinSet;
 
@@ -196,7 +198,7 @@ async fn send_requests(client: Client, is_stopped: Arc<AtomicBool>) {
         let lease = client.lease_grant(LeaseGrantRequest { ttl: 600, id: 0 }).await.expect("a lease").id;
         client.lease_keep_alive_once(lease).await.expect("a renewal");
         client.lease_revoke(lease).await.expect("a revocation");
-        client.put(PutRequest { key: "key".into(), ..Default::default() }).await.expect("a put");
+        client.put(put_request("key", "")).await.expect("a put");
         in_time("a response of the watch", watcher.recv()).await.expect("the watch continues");
         let range = |revision| RangeRequest { key: "key".into(), revision, ..Default::default() };
         client.range(range(0)).await.expect("a range");

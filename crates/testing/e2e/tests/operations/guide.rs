@@ -30,12 +30,7 @@ mod with_tools {
 use proto::etcdserverpb::{MemberListRequest, PutRequest, RangeRequest};
 use quorate_client::Client;
 use testkit::manual::Page;
-use testkit::{Cluster, Member};
-
-async fn put(client: &Client, key: &str) -> i64 {
-    let put = PutRequest { key: key.to_owned().into(), value: "v".into(), ..PutRequest::default() };
-    client.put(put).await.expect("a put").header.expect("a header").revision
-}
+use testkit::{Cluster, Member, put, put_request};
 
 async fn has(client: &Client, key: &str) -> bool {
     let range = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
@@ -74,10 +69,10 @@ async fn a_backup_is_restored_on_all_machines() {
 
 async fn back_up_and_restore(mut cluster: Cluster, page: &Page, save: &str) -> Cluster {
     let client = cluster.client();
-    put(&client, "before").await;
+    put(&client, "before", "v").await;
     let output = page.run(save).await;
     assert!(output.contains("Snapshot saved at backup.db") && !output.contains("warn"), "{output}");
-    let last = put(&client, "after").await;
+    let last = put(&client, "after", "v").await;
     restore_all(&mut cluster, page, None, last).await;
     cluster
 }
@@ -112,7 +107,7 @@ async fn restore_all(cluster: &mut Cluster, page: &Page, token: Option<&str>, la
     cluster.leader().await;
     let client = cluster.client();
     assert!(has(&client, "before").await && !has(&client, "after").await);
-    let revision = put(&client, "new").await;
+    let revision = put(&client, "new", "v").await;
     assert!((earliest..=clock_revision()).contains(&(revision - 1)), "the revision {revision} follows the clock");
     assert!(revision > last + 1_000_000, "clients that have seen the old cluster see newer revisions");
     cluster.wait_until_consistent().await;
@@ -123,13 +118,13 @@ async fn a_lost_majority_is_replaced_by_the_newest_member() {
     let mut cluster = Cluster::start("guide-majority", 3, &[]).await;
     let page = Page::read(&cluster);
     for number in 0..100 {
-        put(&cluster.client(), &format!("key/{number}")).await;
+        put(&cluster.client(), &format!("key/{number}"), "v").await;
     }
     cluster.wait_until_consistent().await;
     // The member that continues is a follower.
     cluster.make_leader(1).await;
     cluster.members[2].crash();
-    put(&cluster.client_of(&[0, 1]), "last").await;
+    put(&cluster.client_of(&[0, 1]), "last", "v").await;
     cluster.crash_all();
 
     let [find] = &page.inline("Recover from a lost majority", "etcdutl compare")[..] else {
@@ -169,8 +164,7 @@ async fn a_store_over_its_quota_accepts_writes_again() {
     let cluster = Cluster::start("guide-quota", 1, &["--quota-backend-bytes", "2000000"]).await;
     let page = Page::read(&cluster);
     let client = cluster.client();
-    let big =
-        |key: &'static str| PutRequest { key: key.into(), value: vec![7; 500_000].into(), ..PutRequest::default() };
+    let big = |key: &'static str| put_request(key, vec![7; 500_000]);
     let refusal = testkit::until("the quota is exceeded", async || client.put(big("big")).await.err()).await;
     assert!(refusal.has_message("etcdserver: mvcc: database space exceeded"), "{refusal:?}");
     let [compact] = &page.commands("Over the quota")[..] else { panic!("one block of commands") };

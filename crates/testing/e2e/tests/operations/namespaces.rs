@@ -2,7 +2,7 @@
 
 mod deletions;
 
-use crate::archive::support::{Archive, FAST, compact, endpoints, keys_at, moment, put, revision, text};
+use crate::archive::support::{Archive, FAST, compact, endpoints, keys_at, moment, revision, text};
 use crate::inspect::support::{PATIENT, ROOT, Ran, command, enable_auth, etcdctl, start};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use quorate_client::Client;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use testkit::terminal::Terminal;
-use testkit::{Cluster, our_program};
+use testkit::{Cluster, our_program, put};
 
 const NAMESPACE: &str = "namespaces/shop";
 const DEFINITION: &str = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";

@@ -9,19 +9,15 @@ use network::Five;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use std::time::Duration;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, ELECTION, Member, command, damage, ours, until};
+use testkit::{Cluster, ELECTION, Member, command, damage, ours, put_eventually, put_request, until};
 
 const APART: &str = "a member has another history";
 /// A side that can elect a leader does so within this time.
 const ELECTED: Duration = ELECTION.saturating_mul(3);
 
 async fn try_put(member: &Member, key: &'static str) -> Result<(), quorate_client::Error> {
-    let put = PutRequest { key: key.into(), value: key.repeat(1000).into(), ..PutRequest::default() };
+    let put = put_request(key, key.repeat(1000));
     member.client().with_timeout(Some(ELECTED)).put(put).await.map(drop)
-}
-
-async fn put(member: &Member, key: &'static str) {
-    until("a put succeeds", async || try_put(member, key).await.ok()).await;
 }
 
 async fn read(member: &Member, key: &'static str) -> Result<bool, quorate_client::Error> {
@@ -75,12 +71,12 @@ async fn partitions_and_elections_leave_one_history() {
 #[tokio::test]
 async fn a_wiped_majority_stops_when_the_partition_ends() {
     let mut five = Five::start("partitions-wiped", &[]).await;
-    put(&five.members[0], "old").await;
+    put_eventually(&five.members[0].client(), "old", "").await;
     five.wait_until_consistent().await;
     five.cut_off(&[3, 4]);
     five.members[..3].iter_mut().for_each(wipe);
     five.run(0..3);
-    put(&five.members[0], "new").await;
+    put_eventually(&five.members[0].client(), "new", "").await;
     five.heal();
 
     logged(&five.members, APART).await;
@@ -105,7 +101,7 @@ async fn a_running_minority_keeps_the_writes_that_a_rollback_has_lost() {
     damage::copy(&five.members[0].data, &image);
     five.run([0]);
     for keeper in &five.members[3..] {
-        put(keeper, "lost").await;
+        put_eventually(&keeper.client(), "lost", "").await;
     }
 
     five.members[0].crash();

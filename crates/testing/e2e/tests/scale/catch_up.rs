@@ -4,7 +4,7 @@ use crate::memory::{self, MIB};
 use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, Log, Member, command};
+use testkit::{Cluster, Log, Member, command, put_request};
 use tokio::task::JoinSet;
 
 const VALUE_BYTES: usize = 32 << 10;
@@ -14,7 +14,7 @@ const COMPACT_EVERY: i64 = 4_000;
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 
 fn put(key: usize) -> PutRequest {
-    PutRequest { key: format!("key/{key:08}").into(), value: vec![7; VALUE_BYTES].into(), ..PutRequest::default() }
+    put_request(format!("key/{key:08}"), vec![7; VALUE_BYTES])
 }
 
 /// Fills the store, and then overwrites its keys until the tasks are dropped.

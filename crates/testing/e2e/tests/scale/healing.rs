@@ -11,7 +11,7 @@ use std::io::Write;
 use std::time::Instant;
 use supervised::{Supervised, repair_kind};
 use testkit::damage::{self, Log};
-use testkit::{Cluster, Member};
+use testkit::{Cluster, Member, put_eventually};
 
 const FILL_WRITERS: usize = 64;
 
@@ -20,23 +20,17 @@ fn report(line: &str) {
     std::io::stdout().write_all(format!("{line}\n").as_bytes()).expect("stdout can be written");
 }
 
-/// Returns the revision of the put. An election or a slow sync may fail an attempt.
-async fn put(client: &quorate_client::Client, key: String, bytes: usize) -> i64 {
-    let put = PutRequest { key: key.into(), value: vec![7; bytes].into(), ..PutRequest::default() };
-    testkit::until("a put succeeds", async || Some(client.put(put.clone()).await.ok()?.header?.revision)).await
-}
-
 /// Overwrites one key until each member has released the start of its write-ahead log, and compacts the history.
 async fn release_logs(cluster: &Cluster) {
     let oldest = |member: &Member| damage::segments(&member.data, Log::WriteAhead).remove(0);
     let (first, client) = (cluster.members.iter().map(oldest).collect::<Vec<_>>(), cluster.client());
     testkit::within("the logs are released", 5 * testkit::TIMEOUT, &mut async || {
-        put(&client, "filler".to_owned(), 1 << 20).await;
+        put_eventually(&client, "filler".to_owned(), vec![7; 1 << 20]).await;
         first.iter().all(|segment| !segment.exists()).then_some(())
     })
     .await;
     testkit::until("the history is compacted", async || {
-        let revision = put(&client, "filler".to_owned(), 0).await;
+        let revision = put_eventually(&client, "filler".to_owned(), vec![7; 0]).await;
         client.compact(CompactionRequest { revision, physical: true }).await.ok()
     })
     .await;
@@ -75,7 +69,7 @@ async fn a_large_member_is_a_voter_again() {
     let client = supervised.cluster.client();
     let fill = async |writer: usize| {
         for key in (writer..megabytes * 1_000_000 / value_bytes).step_by(FILL_WRITERS) {
-            put(&client, format!("key/{key:08}"), value_bytes).await;
+            put_eventually(&client, format!("key/{key:08}"), vec![7; value_bytes]).await;
         }
     };
     futures_util::future::join_all((0..FILL_WRITERS).map(fill)).await;

@@ -8,7 +8,7 @@ use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp, Tx
 use quorate_client::Client;
 use std::time::{Duration, Instant};
 use testkit::http2::{Client as RawClient, Reader};
-use testkit::{Member, in_time};
+use testkit::{Member, get_request, in_time, put_request};
 
 const KEYS: usize = 1_000_000;
 const VALUE_BYTES: usize = 256;
@@ -56,8 +56,7 @@ async fn fill(client: &Client, keys: usize) {
     bulk_load::in_parts(keys, move |part| {
         let client = filling.clone();
         async move {
-            let put =
-                |number| PutRequest { key: key(number).into(), value: value(number).into(), ..Default::default() };
+            let put = |number| put_request(key(number), value(number));
             bulk_load::put_all(&client, part.map(put)).await;
         }
     })
@@ -117,10 +116,10 @@ async fn connections(member: &Member) -> Vec<RawClient> {
 /// The member still serves requests while responses are unread.
 async fn expect_responsive(client: &Client, keys: usize) {
     for number in [0, 7, keys - 1] {
-        let short = RangeRequest { key: key(number).into(), ..RangeRequest::default() };
+        let short = get_request(key(number));
         assert_eq!(client.range(short).await.expect("a short range").kvs[0].value, value(number));
     }
-    let put = PutRequest { key: "beside".into(), ..PutRequest::default() };
+    let put = put_request("beside", "");
     client.put(put).await.expect("a put");
 }
 
@@ -189,7 +188,7 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     let before = memory::resident(member);
     let part = RangeRequest { range_end: key(ANSWER_KEYS).into(), serializable: false, ..all() };
     let range = RequestOp { request: Some(Request::RequestRange(part)) };
-    let put = PutRequest { key: "by txn".into(), ..PutRequest::default() };
+    let put = put_request("by txn", "");
     let put = RequestOp { request: Some(Request::RequestPut(put)) };
     let (sender, mut begun) = tokio::sync::mpsc::unbounded_channel();
     let mut asking = tokio::task::JoinSet::new();
@@ -227,7 +226,7 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
         return;
     }
     // A writing txn whose response would exceed the limit is refused without any effect.
-    let put = PutRequest { key: "refused".into(), ..PutRequest::default() };
+    let put = put_request("refused", "");
     let put = RequestOp { request: Some(Request::RequestPut(put)) };
     let whole = RequestOp { request: Some(Request::RequestRange(all())) };
     let too_much = vec![put, whole.clone(), whole.clone(), whole];
@@ -235,7 +234,7 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     let (code, message) = connections[0].start(TXN, &request).answer().await.grpc();
     assert_eq!(code, "8", "{message}");
     assert!(message.contains("for a txn, put or delete"), "{message}");
-    let refused = client.range(RangeRequest { key: "refused".into(), ..RangeRequest::default() }).await;
+    let refused = client.range(get_request("refused")).await;
     assert_eq!(refused.expect("a range").count, 0, "nothing happened");
 }
 

@@ -8,7 +8,7 @@ use quorate_client::Client;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
-use testkit::in_time;
+use testkit::{get_request, in_time, put_request};
 
 const LEASES: usize = 100_000;
 /// The memory limit for all leases, with one key each (docs/reference/limits.md).
@@ -85,9 +85,9 @@ async fn many_leases_expire_in_the_same_second() {
     let working = tokio::spawn(async move {
         let mut answered = 0;
         while !is_over.load(Ordering::Relaxed) {
-            let put = PutRequest { key: "beside".into(), ..PutRequest::default() };
+            let put = put_request("beside", "");
             let revision = worker.put(put).await.expect("a concurrent put").header.expect("a header").revision;
-            let range = RangeRequest { key: "beside".into(), ..RangeRequest::default() };
+            let range = get_request("beside");
             let read = worker.range(range).await.expect("a concurrent read");
             assert!(read.kvs[0].mod_revision >= revision, "it is linearizable");
             answered += 1;

@@ -9,7 +9,7 @@ use proto::etcdserverpb::{
 };
 use quorate_client::WatchStream;
 use std::path::PathBuf;
-use testkit::{Cluster, Member, http1, in_time};
+use testkit::{Cluster, Member, http1, in_time, put_request};
 
 const LIMIT: &str = "--memory-limit-bytes=268435456";
 /// What a deletion may add to the memory of a member, and what a start may need beyond the index.
@@ -126,7 +126,7 @@ async fn a_prefix_is_deleted_watched_replayed_and_compacted() {
     check();
 
     let check = measure(member, "a compaction");
-    member.client().put(PutRequest { key: "later".into(), ..Default::default() }).await.expect("a put");
+    member.client().put(put_request("later", "")).await.expect("a put");
     member.client().compact(CompactionRequest { revision: revision + 1, physical: true }).await.expect("a compaction");
     check();
     restart(&mut cluster, "a start after the compaction", start_bytes, || ()).await;

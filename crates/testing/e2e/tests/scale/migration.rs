@@ -7,7 +7,7 @@ use crate::memory::{self, MIB};
 use proto::etcdserverpb::PutRequest;
 use rustix::process::Signal;
 use std::time::Instant;
-use testkit::{Cluster, command};
+use testkit::{Cluster, command, put_request};
 
 const VALUE_BYTES: usize = 1000;
 
@@ -35,11 +35,7 @@ async fn a_large_database_is_imported_and_exported() {
     start(&mut cluster).await;
     let client = cluster.client();
     in_parts(keys, move |numbers| {
-        let put = |number| PutRequest {
-            key: format!("/registry/{number:09}").into(),
-            value: vec![7; VALUE_BYTES].into(),
-            ..PutRequest::default()
-        };
+        let put = |number| put_request(format!("/registry/{number:09}"), vec![7; VALUE_BYTES]);
         let client = client.clone();
         async move { put_all(&client, numbers.map(put)).await }
     })

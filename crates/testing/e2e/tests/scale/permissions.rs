@@ -9,7 +9,7 @@ use proto::etcdserverpb::{
     AuthUserGrantRoleRequest, PutRequest,
 };
 use proto::methods::path;
-use testkit::{Member, grpc};
+use testkit::{Member, grpc, put_request};
 use tonic::transport::Channel;
 
 const COUNT: usize = 5_000;
@@ -51,7 +51,7 @@ async fn many_permissions_of_one_role_take_little_space() {
     for number in 0..COUNT {
         grant(&channel, number).await;
         // Records share their buffers with the versions of the role.
-        call(&channel, path::PUT, PutRequest { key: "key".into(), ..PutRequest::default() }).await;
+        call(&channel, path::PUT, put_request("key", "")).await;
     }
     check("grants", member, before).await;
     for number in 0..100 {

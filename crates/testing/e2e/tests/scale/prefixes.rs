@@ -5,7 +5,7 @@ use crate::watchers::{WATCHERS_PER_STREAM, open_stream};
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest};
 use quorate_client::{Client, WatchStream};
 use std::time::Instant;
-use testkit::{TIMEOUT, in_time};
+use testkit::{TIMEOUT, in_time, put_request};
 
 const CONNECTIONS: usize = 4;
 const STREAMS: usize = 100;
@@ -24,7 +24,7 @@ fn prefix(name: String) -> WatchCreateRequest {
 
 fn put(number: usize) -> PutRequest {
     let key = format!("written/{:06}", number % KEYS);
-    PutRequest { key: key.into(), value: vec![b'v'; VALUE_BYTES].into(), ..PutRequest::default() }
+    put_request(key, vec![b'v'; VALUE_BYTES])
 }
 
 async fn write(client: Client, writer: usize) {
@@ -86,7 +86,7 @@ async fn ten_thousand_watchers_of_other_prefixes_do_not_block_writes() {
     let mut late = in_time("a stream", writer.watch_stream(create)).await.expect("a stream");
     let created = in_time("a watch", late.recv()).await.expect("the stream has no error").expect("a response");
     assert!(created.created && created.header.expect("a header").revision == last);
-    let put = PutRequest { key: "late/1".into(), value: "v".into(), ..PutRequest::default() };
+    let put = put_request("late/1", "v");
     writer.put(put).await.expect("a put");
     let response =
         in_time("an event", late.recv()).await.expect("the stream has no error").expect("the stream is open");

@@ -6,7 +6,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest};
 use proto::methods::path;
 use std::collections::BTreeMap;
-use testkit::Cluster;
+use testkit::{Cluster, put_request};
 
 const PUTS: usize = 80;
 const VALUE_BYTES: usize = 1_400_000;
@@ -43,7 +43,7 @@ async fn writes_that_wait_for_their_turn_time_out_without_a_leader() {
     cluster.start_all();
     cluster.leader().await;
     let client = cluster.client();
-    client.put(PutRequest { key: "after".into(), ..PutRequest::default() }).await.expect("a put");
+    client.put(put_request("after", "")).await.expect("a put");
     let range = RangeRequest {
         key: "pressed/".into(),
         range_end: quorate_client::range::prefix_end(b"pressed/"),
@@ -60,7 +60,7 @@ async fn a_flood_at_all_members_is_delayed_and_not_refused() {
     let (mut connections, mut calls) = (Vec::new(), Vec::new());
     for member in &cluster.members {
         let mut connection = slow::connect(member, 65_535).await;
-        let put = PutRequest { key: "key".into(), ..PutRequest::default() };
+        let put = put_request("key", "");
         calls.extend((0..20_000).map(|_| connection.start(path::PUT, &put)));
         connections.push(connection);
     }
@@ -75,7 +75,7 @@ async fn cancelled_read_only_txns_stay_within_the_budget() {
     let cluster = memory::start_single("scale-cancelled").await;
     let (member, client) = (&cluster.members[0], cluster.client());
     for number in 0..40 {
-        let put = PutRequest { key: format!("k{number}").into(), value: vec![7; 1 << 20].into(), ..Default::default() };
+        let put = put_request(format!("k{number}"), vec![7; 1 << 20]);
         client.put(put).await.expect("a put");
     }
     let all = RangeRequest { key: "k".into(), range_end: "l".into(), serializable: true, ..RangeRequest::default() };

@@ -3,8 +3,8 @@
 use crate::memory::{self, MIB};
 use proto::etcdserverpb::PutRequest;
 use std::time::{Duration, Instant};
-use testkit::Cluster;
 use testkit::damage::{self, Log};
+use testkit::{Cluster, put_request};
 
 const VALUE_BYTES: usize = 256 << 10;
 
@@ -13,11 +13,7 @@ async fn a_store_is_replaced_from_a_peer_in_bounded_memory() {
     let mut cluster = Cluster::start("scale-repair", 3, &["--quota-backend-bytes", "8000000000"]).await;
     cluster.make_leader(0).await;
     let (client, id) = (cluster.members[0].client(), cluster.id(2).await);
-    let put = |key: usize, bytes| PutRequest {
-        key: key.to_string().into(),
-        value: vec![7; bytes].into(),
-        ..Default::default()
-    };
+    let put = |key: usize, bytes| put_request(key.to_string(), vec![7; bytes]);
     let first = damage::segments(&cluster.members[2].data, Log::WriteAhead).remove(0);
     for key in 0..memory::number("MEGABYTES", 400) * 1_000_000 / VALUE_BYTES {
         client.put(put(key, VALUE_BYTES)).await.expect("a put");

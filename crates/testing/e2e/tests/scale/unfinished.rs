@@ -4,7 +4,7 @@ use crate::slow;
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
 use proto::methods::path;
 use testkit::http2::{Call, Client, frame};
-use testkit::{Cluster, http1, in_time};
+use testkit::{Cluster, http1, in_time, put_request};
 use tokio::io::AsyncWriteExt;
 
 /// The member's limit of 512 MiB, with an allowance for the allocator. Without the limit, each test exceeds this.
@@ -15,7 +15,7 @@ const ROUND_TRIPS: usize = 10;
 /// The member serves a small request, and has stayed within its memory.
 async fn check(cluster: &Cluster) {
     let member = &cluster.members[0];
-    let put = PutRequest { key: "a".into(), ..PutRequest::default() };
+    let put = put_request("a", "");
     Client::connect(member.client_port).await.unary::<PutResponse>(path::PUT, put).await;
     let peak = member.memory_bytes("VmHWM");
     println!("peak: {} MiB", peak >> 20);
@@ -100,7 +100,7 @@ async fn unfinished_websocket_messages_share_a_limit() {
 async fn short_unread_responses_share_a_limit() {
     let cluster = Cluster::start("unread-responses", 1, &[]).await;
     let member = &cluster.members[0];
-    let put = PutRequest { key: "long".into(), value: vec![0; 3_900].into(), ..PutRequest::default() };
+    let put = put_request("long", vec![0; 3_900]);
     member.client().put(put).await.expect("a put");
     let range = RangeRequest { key: "long".into(), serializable: true, ..RangeRequest::default() };
     let mut open = Vec::new();

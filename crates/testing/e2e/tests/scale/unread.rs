@@ -5,7 +5,7 @@ use crate::slow;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
 use testkit::http2::{Client as RawClient, Reader, frame};
-use testkit::in_time;
+use testkit::{in_time, put_request};
 
 /// The number of unread streams.
 const UNREAD: usize = 200;
@@ -56,7 +56,7 @@ async fn unread_watches_do_not_block_other_clients() {
     let mut first = 0;
     for number in 0..PUTS {
         // Each put is acknowledged and delivered to all readers before the next, so none can catch up later.
-        let put = PutRequest { key: "watched".into(), value: vec![b'v'; VALUE_BYTES].into(), ..PutRequest::default() };
+        let put = put_request("watched", vec![b'v'; VALUE_BYTES]);
         let answer = in_time("a writer's answer", writer.put(put)).await.expect("a put");
         let revision = answer.header.expect("a header").revision;
         if number == 0 {

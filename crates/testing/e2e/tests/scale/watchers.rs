@@ -8,7 +8,7 @@ use quorate_client::{Client, WatchStream};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use testkit::http2::{Reader, frame};
-use testkit::{TIMEOUT, in_time};
+use testkit::{TIMEOUT, in_time, put_request};
 
 const CONNECTIONS: usize = 4;
 /// Streams that are read.
@@ -104,7 +104,7 @@ async fn ten_thousand_watchers_of_one_key_and_some_do_not_read() {
     let mut reading = tokio::task::JoinSet::new();
     streams.into_iter().for_each(|stream| drop(reading.spawn(read_all(stream, first, last))));
     for _ in 0..PUTS {
-        let put = PutRequest { key: "watched".into(), value: vec![b'v'; VALUE_BYTES].into(), ..PutRequest::default() };
+        let put = put_request("watched", vec![b'v'; VALUE_BYTES]);
         writer.put(put).await.expect("a put");
     }
     // One stream is not read. All others receive every event.

@@ -14,7 +14,7 @@ use proto::etcdserverpb::*;
 use proto::methods::path;
 use std::path::PathBuf;
 use testkit::http2::{Client, Reader, frame};
-use testkit::{Cluster, Member, Ports, http1, our_program, until};
+use testkit::{Cluster, Member, Ports, get_request, http1, our_program, put_request, until};
 
 /// The id of the caller's span.
 const PARENT: u64 = 0xb7ad_6b71_6920_3331;
@@ -25,10 +25,6 @@ fn flags(address: &str) -> [&str; 3] {
 
 fn traceparent(trace: u128) -> String {
     format!("00-{trace:032x}-{PARENT:016x}-01")
-}
-
-fn put(key: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), value: "secret value".into(), ..PutRequest::default() }
 }
 
 /// Makes a call with these headers, and returns its gRPC code.
@@ -64,9 +60,11 @@ async fn spans_of_all_operations(program: PathBuf) -> String {
     let names = ["--distributed-tracing-service-name=store", "--distributed-tracing-instance-id=one"];
     let mut single = Single::start_as(program, &[&flags(&collector.address)[..], &names].concat()).await;
     let range = RangeRequest { key: "a".into(), range_end: "b".into(), limit: 5, ..Default::default() };
-    let success = vec![RequestOp { request: Some(Request::RequestPut(PutRequest { lease: 7, ..put("b") })) }];
+    let success = vec![RequestOp {
+        request: Some(Request::RequestPut(PutRequest { lease: 7, ..put_request("b", "secret value") })),
+    }];
     let txn = TxnRequest { compare: vec![Compare { key: "c".into(), ..Default::default() }], success, failure: vec![] };
-    call(&single, 1, path::PUT, put("a")).await;
+    call(&single, 1, path::PUT, put_request("a", "secret value")).await;
     call(&single, 1, path::RANGE, range.clone()).await;
     call(&single, 1, path::RANGE, RangeRequest { revision: 99, serializable: true, ..range.clone() }).await;
     call(&single, 1, path::RANGE_STREAM, range).await;
@@ -127,9 +125,9 @@ async fn a_write_shows_consensus_disk_and_apply_at_the_leader_and_at_a_follower(
     let cluster = Cluster::start("traces", 3, &flags).await;
     let leader = cluster.leader().await;
     for (trace, member) in [(1, leader), (2, cluster.others(leader)[0])] {
-        assert_eq!(call(&cluster.members[member], trace, path::PUT, put("a")).await, "0");
+        assert_eq!(call(&cluster.members[member], trace, path::PUT, put_request("a", "secret value")).await, "0");
     }
-    let range = RangeRequest { key: "a".into(), ..Default::default() };
+    let range = get_request("a");
     assert_eq!(call(&cluster.members[leader], 3, path::RANGE, range).await, "0");
 
     for (trace, expected) in [
@@ -159,7 +157,7 @@ async fn a_write_without_a_quorum_shows_where_it_waited() {
     let leader = cluster.leader().await;
     cluster.members[1 - leader].crash();
     let fields = [("traceparent", &traceparent(1)[..]), ("grpc-timeout", "500m")];
-    assert_eq!(call_with(&cluster.members[leader], &fields, path::PUT, put("a")).await, "4");
+    assert_eq!(call_with(&cluster.members[leader], &fields, path::PUT, put_request("a", "secret value")).await, "4");
 
     let complete = async || Some(collector.trace(1)).filter(|spans| !tree(spans).is_empty());
     let spans = until("the trace is exported", complete).await;
@@ -177,9 +175,12 @@ async fn the_caller_decides_on_sampling_and_the_rate_applies_without_a_caller() 
         let mut single = Single::start_as(our_program(), &flags).await;
         let unsampled = format!("00-{:032x}-{PARENT:016x}-00", 2);
         for traceparent in [&traceparent(1), &unsampled, "malformed"] {
-            assert_eq!(call_with(&single, &[("traceparent", traceparent)], path::PUT, put("a")).await, "0");
+            assert_eq!(
+                call_with(&single, &[("traceparent", traceparent)], path::PUT, put_request("a", "secret value")).await,
+                "0"
+            );
         }
-        assert_eq!(call_with(&single, &[], path::PUT, put("a")).await, "0");
+        assert_eq!(call_with(&single, &[], path::PUT, put_request("a", "secret value")).await, "0");
         for (trace, header) in [(3, "traceparent"), (4, "grpc-metadata-traceparent")] {
             let request = http1::request("POST", "/v3/kv/put", &[(header, &traceparent(trace))], r#"{"key":"YQ=="}"#);
             assert_eq!(http1::ask(single.client_port, request).await.status, 200);
@@ -204,8 +205,8 @@ async fn spans_contain_no_keys_while_authentication_is_enabled() {
     client.auth_enable().await.unwrap();
     let token = client.authenticate("root", "secret password").await.unwrap().token;
     let fields = [("traceparent", &traceparent(1)[..]), ("token", &token)];
-    assert_eq!(call_with(&single, &fields, path::PUT, put("secret key")).await, "0");
-    assert_ne!(call(&single, 2, path::RANGE, RangeRequest { key: "secret".into(), ..Default::default() }).await, "0");
+    assert_eq!(call_with(&single, &fields, path::PUT, put_request("secret key", "secret value")).await, "0");
+    assert_ne!(call(&single, 2, path::RANGE, get_request("secret")).await, "0");
     single.cluster.members[0].terminate().await;
 
     assert!(tree(&collector.trace(1)).ends_with("apply))"));
@@ -222,13 +223,13 @@ async fn a_collector_that_is_down_causes_one_warning_and_gets_spans_when_it_is_b
     single.logged("distributed tracing setup enabled").await;
     // These are more spans than one batch has.
     for _ in 0..250 {
-        assert_eq!(call(&single, 1, path::PUT, put("a")).await, "0");
+        assert_eq!(call(&single, 1, path::PUT, put_request("a", "secret value")).await, "0");
     }
     single.logged(WARNING).await;
 
     let collector = Collector::start(ports.port(0)).await;
     until("a trace arrives", async || {
-        assert_eq!(call(&single, 2, path::PUT, put("a")).await, "0");
+        assert_eq!(call(&single, 2, path::PUT, put_request("a", "secret value")).await, "0");
         collector.trace(2).pop()
     })
     .await;
@@ -242,7 +243,9 @@ async fn a_collector_that_never_responds_blocks_neither_requests_nor_shutdown() 
     let (mut client, traceparent) = (single.grpc().await, traceparent(1));
     // These are more spans than the queue holds.
     for _ in 0..1_200 {
-        let answer = client.call(path::PUT, &[("traceparent", &traceparent)], frame(&put("a").encode_to_vec())).await;
+        let answer = client
+            .call(path::PUT, &[("traceparent", &traceparent)], frame(&put_request("a", "secret value").encode_to_vec()))
+            .await;
         assert_eq!(answer.grpc().0, "0");
     }
     let log = single.cluster.members[0].terminate().await.log;

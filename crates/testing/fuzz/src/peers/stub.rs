@@ -2,8 +2,8 @@
 
 use super::timeout::with_timeout;
 use bytes::Bytes;
-use locks::{Mutex, MutexGuard};
 use member::ids::{Index, MemberId, Term};
+use parking_lot::{Mutex, MutexGuard};
 use peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
     Timeouts,

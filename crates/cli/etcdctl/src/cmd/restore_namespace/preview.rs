@@ -2,8 +2,8 @@
 
 use archive::read::Point;
 use inspect::words::{count, grouped, list};
-use namespace::Plan;
 use past::describe;
+use past::namespace::Plan;
 use serde_json::{Value, json};
 
 use crate::cmd::confirm::excerpt;

@@ -9,7 +9,7 @@
 //! - Nothing is allocated before the first profile. Afterwards the process keeps about 200 MB of sample memory. One
 //!   thread takes all profiles, because the allocator would keep that much per thread.
 
-use locks::Mutex;
+use parking_lot::Mutex;
 use pprof::ProfilerGuardBuilder;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -8,8 +8,8 @@
 //! | any other entry | after the routine pause |
 
 use crate::handle::Handle;
-use backoff::Backoff;
 use member::ids::{Index, MemberId};
+use socket::backoff::Backoff;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use store::keys::KeyRange;

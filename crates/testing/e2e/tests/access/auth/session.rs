@@ -7,7 +7,7 @@ use proto::etcdserverpb::*;
 use proto::methods::path;
 use quorate_client::range::prefix_end;
 use std::rc::Rc;
-use testkit::{Member, grpc};
+use testkit::{Member, get_request, grant_lease, grpc, put_request};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
@@ -38,11 +38,11 @@ impl Refusal {
 }
 
 pub fn put(name: &str) -> PutRequest {
-    PutRequest { key: key(name).into(), value: VALUE.into(), ..PutRequest::default() }
+    put_request(key(name), VALUE)
 }
 
 pub fn range(name: &str) -> RangeRequest {
-    RangeRequest { key: key(name).into(), ..RangeRequest::default() }
+    get_request(key(name))
 }
 
 /// The permission to read and write all keys with this prefix.

@@ -13,7 +13,7 @@ use proto::etcdserverpb::{AuthRoleGrantPermissionRequest, PutRequest, RequestOp,
 use proto::methods::path;
 use proto::v3electionpb::{LeaderKey, ProclaimRequest};
 use testkit::v2::{self, ENABLE, Wait};
-use testkit::{http1, until};
+use testkit::{http1, put_request, until};
 
 /// Permits alice a key, or a directory if the path ends with a slash.
 pub async fn grant(root: &Session, kind: Type, path: &str) {
@@ -152,11 +152,7 @@ async fn a_jwt_that_is_ahead_of_the_member_cannot_store_a_directory_with_a_ttl()
     fixture.start_all().await;
 
     let alice = fixture.with_token(0, &token);
-    let put = |value: &'static str| PutRequest {
-        key: "/quorate/v2/keys/app".into(),
-        value: value.into(),
-        ..Default::default()
-    };
+    let put = |value: &'static str| put_request("/quorate/v2/keys/app", value);
     let refusal = alice.send::<()>(path::PUT, put("dir 0 0 set 1\n")).await.expect_err("a refusal");
     assert_eq!(refusal.message(), "etcdserver: revision of auth store is old");
     assert_eq!(alice.call(path::PUT, put("dir 0 0 set 0\n")).await, Ok(()));

@@ -1,11 +1,11 @@
 //! The discovery service.
 
-use super::{assert_formed, assert_refused, plan, put};
+use super::{assert_formed, assert_refused, plan};
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use testkit::certificates::{authority, flags, sign};
-use testkit::{Cluster, command, our_program, ours};
+use testkit::{Cluster, command, our_program, ours, put};
 
 const SIZE: &str = "/_etcd/registry/token/_config/size";
 const WAITING: &str = "waiting for peers from discovery service";
@@ -18,7 +18,7 @@ fn members_of(service: &Cluster, programs: Vec<PathBuf>) -> Cluster {
 #[tokio::test]
 async fn the_wait_outlasts_restarts_and_members_with_data_need_no_service() {
     let mut service = Cluster::start("service", 1, &[]).await;
-    put(&service.members[0], SIZE, "3").await;
+    put(&service.members[0].client(), SIZE, "3").await;
     let mut cluster = members_of(&service, vec![our_program(); 3]);
     for member in &mut cluster.members[..2] {
         member.start();
@@ -46,7 +46,7 @@ async fn the_wait_outlasts_restarts_and_members_with_data_need_no_service() {
 #[tokio::test]
 async fn a_wiped_member_rejoins() {
     let service = Cluster::start("service", 1, &[]).await;
-    put(&service.members[0], SIZE, "3").await;
+    put(&service.members[0].client(), SIZE, "3").await;
     super::assert_rejoins(members_of(&service, vec![our_program(); 3])).await;
 }
 
@@ -57,10 +57,10 @@ async fn errors_name_their_cause() {
     let [first, second, third] = &mut cluster.members[..] else { unreachable!() };
     assert_refused(first, &["--auto-tls", "--peer-auto-tls"], "discovery: size key not found").await;
     for size in ["0", "-1", "three"] {
-        put(&service.members[0], SIZE, size).await;
+        put(&service.members[0].client(), SIZE, size).await;
         assert_refused(first, &[], &format!("discovery: size key is bad: {size:?}")).await;
     }
-    put(&service.members[0], SIZE, "2").await;
+    put(&service.members[0].client(), SIZE, "2").await;
     assert_refused(first, &["--initial-cluster", &third.pair()], "multiple discovery or bootstrap flags").await;
     assert_refused(first, &["--initial-cluster-state=existing"], "should not be set when joining").await;
     assert_refused(first, &["--discovery-cacert=/none"], "check --discovery-cacert").await;

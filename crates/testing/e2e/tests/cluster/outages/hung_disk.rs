@@ -1,7 +1,7 @@
 //! The disk of a follower hangs.
 
 use super::{Etcdctl, Health, ROOT, create, enable_auth, expect_failover, expect_not_ready, has_watcher, library};
-use super::{client_of, logged_in, open_watch, put, refusals, until_started};
+use super::{client_of, logged_in, open_watch, refusals, until_started};
 use http_body_util::{BodyExt, Full};
 use proto::etcdserverpb::{LeaseGrantRequest, PutResponse, WatchCreateRequest, WatchResponse};
 use proto::health::health_check_response::ServingStatus;
@@ -11,7 +11,7 @@ use proto::v3electionpb::{LeaderRequest, LeaderResponse};
 use proto::v3lockpb::{LockRequest, LockResponse};
 use std::path::Path;
 use std::time::Instant;
-use testkit::{Cluster, ELECTIONS, Member, SlowDisk, command, grpc, http1, in_time, ours, until, v2};
+use testkit::{Cluster, ELECTIONS, Member, SlowDisk, command, grpc, http1, in_time, ours, put_request, until, v2};
 use tonic::Code;
 
 const INTERRUPTED: &str = "etcdserver: request timed out, this member makes no progress";
@@ -45,7 +45,7 @@ async fn waiting_calls_end_and_no_lease_or_lock_is_lost() {
     let mut wait = v2::wait(member.client_port, "/v2/keys/a?wait=true").await;
 
     disk.hang(&member.data);
-    let write = client.put(put("waiting")).await;
+    let write = client.put(put_request("waiting", "value")).await;
     assert!(write.unwrap_err().has_message(INTERRUPTED), "it takes effect, so it must not be repeated");
     let status = waiter.await.unwrap().unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::Unavailable, INTERRUPTED));
@@ -54,7 +54,7 @@ async fn waiting_calls_end_and_no_lease_or_lock_is_lost() {
     expect_not_ready(member, STALLED).await;
     assert_eq!(client.lease_keep_alive_once(1).await.unwrap().id, 1);
     let (refused, json, v2) = tokio::join!(
-        grpc::unary::<_, PutResponse>(&channel, path::PUT, put("refused")),
+        grpc::unary::<_, PutResponse>(&channel, path::PUT, put_request("refused", "value")),
         http1::post(member.client_port, "/v3/kv/put", r#"{"key":"YQ=="}"#),
         v2::ask(member.client_port, "GET /v2/keys/"),
     );
@@ -62,7 +62,7 @@ async fn waiting_calls_end_and_no_lease_or_lock_is_lost() {
     assert_eq!((json.status.as_u16(), v2.status.as_u16()), (503, 500));
 
     disk.release();
-    client.put(put("refused")).await.unwrap();
+    client.put(put_request("refused", "value")).await.unwrap();
     for key in ["waiting", "refused"] {
         assert_eq!(testkit::appears(&client, key).await.version, 1, "{key}");
     }
@@ -79,7 +79,7 @@ async fn a_short_stall_fails_no_call_and_ends_no_watch_of_other_clients() {
     let (plain, library) = (grpc::channel(member), library(member));
     let write = |channel: &tonic::transport::Channel| {
         let channel = channel.clone();
-        tokio::spawn(async move { grpc::unary::<_, PutResponse>(&channel, path::PUT, put("k")).await })
+        tokio::spawn(async move { grpc::unary::<_, PutResponse>(&channel, path::PUT, put_request("k", "value")).await })
     };
     let mut watch = grpc::stream::<_, WatchResponse>(&library, path::WATCH, create("k")).await.unwrap();
     assert!(watch.message().await.unwrap().unwrap().created);
@@ -129,7 +129,7 @@ async fn watch_after(cluster: &Cluster, disk: &SlowDisk, last: impl FnOnce(Etcdc
     enable_auth(&cluster.members);
     let member = &cluster.members[0];
     let mut health = Health::watch(member).await;
-    logged_in(member, "r").put(put("applied")).await.unwrap();
+    logged_in(member, "r").put(put_request("applied", "value")).await.unwrap();
     disk.hang(&member.data);
     last(Etcdctl::new(&ours("etcdctl"), &cluster.members[1..]));
     health.until(ServingStatus::NotServing).await;
@@ -196,7 +196,7 @@ async fn a_local_token_gets_no_permission_that_followed_a_new_password() {
         as_root(line);
     }
     let mut health = Health::watch(member).await;
-    logged_in(member, "r").put(put("applied")).await.unwrap();
+    logged_in(member, "r").put(put_request("applied", "value")).await.unwrap();
     disk.hang(&member.data);
     as_root("put k 1");
     health.until(ServingStatus::NotServing).await;
@@ -204,7 +204,7 @@ async fn a_local_token_gets_no_permission_that_followed_a_new_password() {
     disk.release();
     assert_eq!(in_time("the event", stream.recv()).await.unwrap().unwrap().events.len(), 1);
     health.until(ServingStatus::Serving).await;
-    logged_in(member, "r").put(put("applied")).await.unwrap();
+    logged_in(member, "r").put(put_request("applied", "value")).await.unwrap();
 
     disk.hang(&member.data);
     healthy.change_password("guest");
@@ -229,11 +229,11 @@ async fn the_grpc_proxy_moves_its_watches_and_writes() {
     })
     .await;
     disk.hang(&member.data);
-    cluster.members[1].client().put(put("k")).await.unwrap();
+    cluster.members[1].client().put(put_request("k", "value")).await.unwrap();
     assert_eq!(in_time("the event", watch.recv()).await.unwrap().unwrap().events.len(), 1);
     Health::watch(member).await.until(ServingStatus::NotServing).await;
     until("a write reaches the first member", async || {
-        client.put(put("other")).await.unwrap();
+        client.put(put_request("other", "value")).await.unwrap();
         (refusals(member, "Put").await > 0).then_some(())
     })
     .await;
@@ -252,16 +252,16 @@ async fn a_client_behind_a_load_balancer_reconnects() {
     })
     .await;
     disk.hang(&member.data);
-    cluster.members[1].client().put(put("k")).await.unwrap();
+    cluster.members[1].client().put(put_request("k", "value")).await.unwrap();
     Health::watch(member).await.until(ServingStatus::NotServing).await;
-    assert_ne!(client.put(put("moved")).await.unwrap().header.unwrap().member_id, id);
+    assert_ne!(client.put(put_request("moved", "value")).await.unwrap().header.unwrap().member_id, id);
 }
 
 async fn clients_move_on(program: &Path, user: &str) {
     let (cluster, disk) = start().await;
     let member = &cluster.members[0];
     let [alone, both, healthy] = [0..1, 0..2, 1..3].map(|members| Etcdctl::new(program, &cluster.members[members]));
-    member.client().put(put("k")).await.unwrap();
+    member.client().put(put_request("k", "value")).await.unwrap();
     member.client().lease_grant(LeaseGrantRequest { id: 1, ttl: 600 }).await.unwrap();
     if !user.is_empty() {
         enable_auth(&cluster.members);

@@ -1,7 +1,7 @@
 //! A running member loses its leader. It cannot tell whether a majority continues elsewhere.
 
 use super::{Etcdctl, ROOT, create, enable_auth, expect_failover, has_watcher, library};
-use super::{logged_in, open_watch, put, refusals, until_started, use_jwt, watch};
+use super::{logged_in, open_watch, refusals, until_started, use_jwt, watch};
 use crate::SHORT;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use proto::etcdserverpb::AuthUserChangePasswordRequest;
@@ -10,7 +10,7 @@ use proto::methods::path;
 use proto::status::{LEADERLESS, NO_CONNECTION};
 use std::path::Path;
 use std::time::Duration;
-use testkit::{Cluster, Member, grpc, in_time, ours, until};
+use testkit::{Cluster, Member, grpc, in_time, ours, put_request, until};
 use tokio::time::sleep;
 
 /// Members with the key `k`. The tokens of one such cluster are valid in another.
@@ -19,7 +19,7 @@ async fn start(count: u16, user: &str) -> Cluster {
     use_jwt(&mut cluster);
     cluster.start_all();
     cluster.leader().await;
-    cluster.members[0].client().put(put("k")).await.unwrap();
+    cluster.members[0].client().put(put_request("k", "value")).await.unwrap();
     if !user.is_empty() {
         enable_auth(&cluster.members);
 
@@ -97,7 +97,7 @@ async fn concurrent_equal_calls_are_all_admitted() {
     {
         calls.spawn(async move {
             for _ in 0..100 {
-                let mut request = tonic::Request::new(put("k"));
+                let mut request = tonic::Request::new(put_request("k", "value"));
                 request.metadata_mut().insert("client-api-version", "3.7".parse().unwrap());
                 match grpc::request::<_, PutResponse>(&channel, path::PUT, request).await {
                     Err(status) if status.message() == NO_CONNECTION => sleep(backoff).await,
@@ -142,7 +142,7 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     assert!(foreign.message().await.unwrap().unwrap().created);
     let mut compacted = open_watch(&client).await;
     for _ in 0..2 {
-        client.put(put("other")).await.unwrap();
+        client.put(put_request("other", "value")).await.unwrap();
     }
     client.compact(CompactionRequest { revision: 4, physical: true }).await.unwrap();
     let mut resumable = open_watch(&client).await;
@@ -153,7 +153,10 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     assert_eq!(in_time("a past event", history.recv()).await.unwrap().unwrap().events.len(), 1);
     let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
     assert_eq!(client.range(read).await.unwrap().count, 1);
-    let write = tokio::spawn(async move { grpc::unary::<_, PutResponse>(&channel, path::PUT, put("k")).await });
+    let write =
+        tokio::spawn(
+            async move { grpc::unary::<_, PutResponse>(&channel, path::PUT, put_request("k", "value")).await },
+        );
     until_started(&cluster.members[0], "Put", 4).await;
     cluster.members[1].start();
     write.await.unwrap().unwrap();

@@ -1,6 +1,6 @@
 //! A member restarts and finds no quorum.
 
-use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, put, refusals, use_jwt};
+use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, refusals, use_jwt};
 use crate::{SHORT, SHORT_ELECTION};
 use http_body_util::{BodyExt, Full};
 use proto::etcdserverpb::{PutResponse, RangeRequest, RangeResponse};
@@ -8,7 +8,7 @@ use proto::health::health_check_response::ServingStatus;
 use proto::methods::path;
 use proto::status::STARTING;
 use std::path::Path;
-use testkit::{Cluster, TIMEOUT, grpc, http1, in_time, ours, until};
+use testkit::{Cluster, TIMEOUT, grpc, http1, in_time, ours, put_request, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixDatagram};
 
@@ -22,7 +22,7 @@ async fn stopped_cluster(tokens: &str) -> Cluster {
     }
     cluster.start_all();
     cluster.leader().await;
-    cluster.client().put(put("k")).await.unwrap();
+    cluster.client().put(put_request("k", "value")).await.unwrap();
     if !tokens.is_empty() {
         enable_auth(&cluster.members);
     }
@@ -112,7 +112,7 @@ async fn cut_off(program: &Path, tokens: &str, flags: &[&str]) {
     if tokens.is_empty() {
         let client = cluster.client();
         let read = RangeRequest { key: "moved".into(), serializable: true, ..RangeRequest::default() };
-        client.put(put("connected")).await.unwrap();
+        client.put(put_request("connected", "value")).await.unwrap();
         let before = refusals(&cluster.members[0], "Range").await;
         until("a read reaches the first member", async || {
             assert_eq!(client.range(read.clone()).await.unwrap().count, 1);
@@ -145,7 +145,10 @@ async fn grpc_libraries_wait_for_the_quorum_while_our_tools_get_answers() {
     let (channel, other) = (grpc::channel(member), grpc::channel(member));
     let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
     let read = tokio::spawn(async move { grpc::unary::<_, RangeResponse>(&channel, path::RANGE, read).await });
-    let write = tokio::spawn(async move { grpc::unary::<_, PutResponse>(&other, path::PUT, put("early")).await });
+    let write =
+        tokio::spawn(
+            async move { grpc::unary::<_, PutResponse>(&other, path::PUT, put_request("early", "value")).await },
+        );
     let shake_hands = |alpn_protocols| async move {
         let client = tls::Client::new(tls::ClientSettings { alpn_protocols, ..Default::default() }).unwrap();
         let socket = socket::Socket::Tcp(TcpStream::connect(("127.0.0.1", port)).await.unwrap());
@@ -178,7 +181,12 @@ async fn a_plain_json_renewal_waits_for_the_port_and_then_for_the_quorum() {
     let renewed = tokio::spawn(async { http1::begin(connection, renewal).await.unwrap().collect().await.unwrap() });
     http1::get(port, "/livez").await;
     // Over TLS, the renewal would be refused while this write waits.
-    cluster.members[0].client().with_timeout(Some(2 * SHORT_ELECTION)).put(put("k")).await.unwrap_err();
+    cluster.members[0]
+        .client()
+        .with_timeout(Some(2 * SHORT_ELECTION))
+        .put(put_request("k", "value"))
+        .await
+        .unwrap_err();
     cluster.members[1].start();
     let renewed = renewed.await.unwrap().to_bytes();
     assert!(renewed.starts_with(br#"{"result""#), "{renewed:?}");
@@ -195,12 +203,12 @@ async fn a_renewal_over_https_does_not_wait_twice_however_slowly_it_arrives() {
     http1::get(member.client_port, "/livez").await;
     // This renewal is held for the whole request timeout, so one that begins later can end first only if it is not.
     let plain = tokio::spawn(http1::post(member.client_port, "/v3/lease/keepalive", r#"{"ID":"1"}"#));
-    member.client().with_timeout(Some(2 * SHORT_ELECTION)).put(put("k")).await.unwrap_err();
+    member.client().with_timeout(Some(2 * SHORT_ELECTION)).put(put_request("k", "value")).await.unwrap_err();
 
     let client = tls::Client::new(tls::ClientSettings { alpn_protocols: vec!["http/1.1"], ..Default::default() });
     let mut stream = client.unwrap().connect(socket::Socket::Tcp(connection), "127.0.0.1", TIMEOUT).await.unwrap();
     stream.write_all(b"POST /v3/lease/keepalive HTTP/1.0\r\nHost: 127.0.0.1\r\nContent-Length: 10\r\n").await.unwrap();
-    member.client().with_timeout(Some(SHORT_ELECTION)).put(put("k")).await.unwrap_err();
+    member.client().with_timeout(Some(SHORT_ELECTION)).put(put_request("k", "value")).await.unwrap_err();
     stream.write_all(b"\r\n{\"ID\":\"1\"}").await.unwrap();
     let mut refusal = String::new();
     let read = in_time("the response", stream.read_to_string(&mut refusal)).await;

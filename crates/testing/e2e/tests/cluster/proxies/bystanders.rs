@@ -6,6 +6,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{self as pb, LeaseKeepAliveRequest, LeaseKeepAliveResponse, RequestOp, TxnRequest};
 use proto::{v3electionpb, v3lockpb};
 use testkit::http2::{Call, Client as RawClient, Reader, frame};
+use testkit::{get_request, put, put_request};
 
 /// A connection on which an unread response blocks no other.
 async fn connect(proxy: &Member) -> RawClient {
@@ -43,13 +44,12 @@ async fn cancel_ranges_and_send_long_tokens(program: PathBuf) {
     testkit::keys_below(&direct, "lock/", 2).await;
     put(&direct, "k", vec![0; 100_000]).await;
 
-    let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
+    let range = get_request("k");
     for _ in 0..10 {
         let mut calls: Vec<Call> = (0..300).map(|_| ask(&mut busy, path::RANGE, &range)).collect();
         drop(calls[20].body().await);
         drop(calls);
-        let _: pb::PutResponse =
-            bystander.unary(path::PUT, PutRequest { key: "b".into(), ..PutRequest::default() }).await;
+        let _: pb::PutResponse = bystander.unary(path::PUT, put_request("b", "")).await;
     }
     // Huffman coding makes these characters longer.
     for (bytes, code) in [(250_000, "3"), (128 << 10, "0")] {
@@ -135,7 +135,7 @@ async fn unread_ranges_take_bounded_memory_and_block_no_other() {
 
 /// A txn that writes the key `k`, and returns a range.
 fn put_and(range: &RangeRequest) -> TxnRequest {
-    let write = Request::RequestPut(PutRequest { key: "k".into(), ..PutRequest::default() });
+    let write = Request::RequestPut(put_request("k", ""));
     let success = [write, Request::RequestRange(range.clone())].map(|request| RequestOp { request: Some(request) });
     TxnRequest { success: success.into(), ..TxnRequest::default() }
 }
@@ -182,7 +182,7 @@ async fn a_held_back_write_in_a_namespace_waits_for_no_read() {
     let mut first = ask(&mut busy, path::TXN, &put_and(&range));
     let unread = first.body().await;
     let second = busy.start(path::TXN, &put_and(&range));
-    let written = RangeRequest { key: "k".into(), ..RangeRequest::default() };
+    let written = get_request("k");
     let version = async || client.range(written.clone()).await.expect("a range").kvs[0].version;
     until("both writes are applied", async || (version().await == 2).then_some(())).await;
 
@@ -238,15 +238,10 @@ async fn a_lease_is_renewed_while_locks_hold_all_streams_of_its_client() {
 #[tokio::test]
 async fn locks_block_no_other_call_if_a_balancer_accepts_one_connection() {
     let cluster = single("proxy-dial", testkit::our_program(), &["--max-concurrent-streams", "10"]).await;
-    let balancer = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let endpoint = balancer.local_addr().expect("an address").to_string();
-    let port = cluster.members[0].client_port;
-    tokio::spawn(async move {
-        let (mut first, mut member) = (balancer.accept().await?.0, http1::connect(port).await?);
-        tokio::spawn(async move { while balancer.accept().await.is_ok() {} });
-        tokio::io::copy_bidirectional(&mut first, &mut member).await
+    let balancer = testkit::relay::Relay::start(0, cluster.members[0].client_port, async |connection| {
+        if connection.number == 0 { connection.forward().await } else { Ok(()) }
     });
-    let proxy = proxy_for(&cluster, endpoint).await;
+    let proxy = proxy_for(&cluster, balancer.await.address.to_string()).await;
     let _waiting = wait_for_lock(&cluster.client(), &mut connect(&proxy).await, 12, 7).await;
 
     put(&proxy.client(), "k", "v").await;

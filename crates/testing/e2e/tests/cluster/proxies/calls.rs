@@ -7,6 +7,7 @@ use proto::etcdserverpb::{self as pb, MemberListRequest, RequestOp, TxnRequest};
 use proto::{v3electionpb, v3lockpb};
 use quorate_client::range::FROM_KEY;
 use rustix::process::Signal;
+use testkit::{get_request, put, put_request};
 
 async fn client_urls(proxy: &Member) -> Vec<String> {
     let members = proxy.client().member_list(MemberListRequest::default()).await.expect("a list").members;
@@ -20,14 +21,14 @@ async fn a_silent_member_is_logged_and_gets_no_further_calls() {
     let proxy = grpc_proxy(&cluster, &[]).await;
     let (client, mut reached) = (proxy.client(), std::collections::BTreeSet::new());
     until("the proxy uses all members", async || {
-        let response = client.range(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await.ok()?;
+        let response = client.range(get_request("k")).await.ok()?;
         reached.insert(response.header?.member_id);
         (reached.len() == 3).then_some(())
     })
     .await;
     follower.signal(rustix::process::Signal::STOP);
     let impatient = client.clone().with_timeout(Some(std::time::Duration::from_millis(1500)));
-    let request = PutRequest { key: "k".into(), ..PutRequest::default() };
+    let request = put_request("k", "");
     let is_report = |line: &str| line.contains("cannot reach a member") && line.contains(&follower.endpoint());
     proxy.log.repeat_until("the silent member", is_report, async || drop(impatient.put(request.clone()).await)).await;
     for _ in 0..6 {
@@ -132,8 +133,7 @@ async fn locks_elections_snapshots_and_long_messages_pass() {
     let long: Bytes = (0..1 << 20).map(|at: u32| (at % 251) as u8).collect();
     put(&client, "long", long.clone()).await;
     assert_eq!(value(&client, "long").await, long);
-    let refused =
-        client.put(PutRequest { key: "k".into(), value: vec![0; 1600 << 10].into(), ..PutRequest::default() }).await;
+    let refused = client.put(put_request("k", vec![0; 1600 << 10])).await;
     assert!(refused.expect_err("too long").to_string().ends_with("larger than max (1638407 vs. 1572864)"));
     let mut parts = grpc::stream::<_, pb::SnapshotResponse>(&channel, path::SNAPSHOT, pb::SnapshotRequest {})
         .await

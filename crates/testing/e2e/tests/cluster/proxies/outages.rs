@@ -3,7 +3,7 @@
 use super::*;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use std::time::Duration;
-use testkit::command;
+use testkit::{command, put, put_request};
 
 #[tokio::test]
 async fn a_learner_serves_repeated_ranges_and_fails_no_write() {
@@ -19,7 +19,7 @@ async fn a_learner_serves_repeated_ranges_and_fails_no_write() {
 
     let both = grpc_proxy(&cluster, &[]).await;
     let client = both.client();
-    let write = PutRequest { key: "other".into(), ..PutRequest::default() };
+    let write = put_request("other", "");
     until("the proxy has a connection to the voter", async || client.put(write.clone()).await.ok()).await;
     // A busy client would need a further connection.
     for _ in 0..20 {
@@ -31,7 +31,7 @@ async fn a_learner_serves_repeated_ranges_and_fails_no_write() {
         for _ in 0..3 {
             assert_eq!(value(&proxy.client(), "k").await, "v");
         }
-        let refused = proxy.client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await;
+        let refused = proxy.client().put(put_request("k", "")).await;
         assert!(refused.expect_err("no voter").has_message("etcdserver: rpc not supported for learner"));
     }
 }

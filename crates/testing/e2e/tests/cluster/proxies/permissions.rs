@@ -3,6 +3,7 @@
 use super::*;
 use proto::authpb::Permission;
 use proto::etcdserverpb::{self as pb, RangeResponse};
+use testkit::{put, put_request};
 use tonic::Code;
 
 async fn call<M: prost::Message + 'static, R: prost::Message + Default + 'static>(
@@ -89,7 +90,7 @@ async fn check(program: PathBuf) {
     assert!(!created.canceled, "{created:?}");
     assert!(refusal(&[("token", &first)]).await.ends_with("invalid auth token"));
     assert_eq!(read(&first).await, Err(Code::Unauthenticated));
-    manage(member, &root, path::PUT, PutRequest { key: "k".into(), ..PutRequest::default() }).await;
+    manage(member, &root, path::PUT, put_request("k", "")).await;
     for stream in [&mut one, &mut two, &mut three] {
         assert_eq!(revisions_until(stream, 3).await, [3]);
     }
@@ -125,7 +126,7 @@ async fn a_slow_stream_of_a_deleted_user_does_not_continue_as_a_new_user_of_that
     let (root, old) = (log_in(member, "root").await, log_in(&proxy, "app").await);
     let (mut slow, _) = watch(&proxy, &[("token", &old)], create("k")).await;
     let (mut fast, _) = watch(&proxy, &[("token", &old)], create("k")).await;
-    let value = PutRequest { key: "k".into(), value: vec![0; 512 << 10].into(), ..PutRequest::default() };
+    let value = put_request("k", vec![0; 512 << 10]);
     for revision in 2..VALUES + 2 {
         manage(member, &root, path::PUT, value.clone()).await;
         revisions_until(&mut fast, revision).await;
@@ -160,7 +161,7 @@ mod timed {
         add_administrator(member, "", "root").await;
         manage(member, "", path::AUTH_ENABLE, pb::AuthEnableRequest {}).await;
         let (token, mut reached) = (log_in(&proxy, "root").await, std::collections::BTreeSet::new());
-        let write = PutRequest { key: "k".into(), ..PutRequest::default() };
+        let write = put_request("k", "");
         until("the proxy uses all members", async || {
             let response: pb::PutResponse = call(&proxy, &token, path::PUT, write.clone()).await.ok()?;
             reached.insert(response.header?.member_id);
@@ -186,7 +187,7 @@ mod timed {
     #[tokio::test]
     async fn a_user_gets_new_watches_while_a_member_hangs() {
         let (_cluster, proxy, token) = with_hung_follower().await;
-        let write = PutRequest { key: "k".into(), ..PutRequest::default() };
+        let write = put_request("k", "");
         let metadata = [("token", token.as_str())];
         let open = |_| watch(&proxy, &metadata, WatchCreateRequest { start_revision: 2, ..create("k") });
         for (mut stream, _) in futures_util::future::join_all((0..9).map(open)).await {

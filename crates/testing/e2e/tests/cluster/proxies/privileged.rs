@@ -1,8 +1,8 @@
 //! Proxies and clients find their endpoints, with dnsmasq in a network namespace.
 
-use super::{launch, put};
+use super::launch;
 use testkit::dns::{DOMAIN, Dns, host, service};
-use testkit::{Cluster, Member, command, our_program};
+use testkit::{Cluster, Member, command, our_program, put};
 
 #[tokio::test]
 async fn proxies_find_endpoints_in_srv_records() {

@@ -3,6 +3,7 @@
 use super::*;
 use crate::SHORT;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchProgressRequest};
+use testkit::{put, put_request};
 
 const MEMBER_WATCHERS: &str = "etcd_debugging_mvcc_watcher_total";
 
@@ -45,8 +46,7 @@ async fn kill_each_member(mut cluster: Cluster) {
     let start_revision = put(&cluster.client(), "k", "").await;
     let mut streams = Vec::new();
     // A put in flight fails with its member. At etcd it may then take seconds to time out.
-    let try_put =
-        async || Some(client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.ok()?.header?.revision);
+    let try_put = async || Some(client.put(put_request("k", "")).await.ok()?.header?.revision);
     let puts = async {
         loop {
             try_put().await;

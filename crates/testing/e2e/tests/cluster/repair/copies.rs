@@ -7,7 +7,7 @@ use proto::etcdserverpb::{PutRequest, RangeRequest};
 use rustix::io::Errno;
 use std::path::Path;
 use testkit::damage::{self, Log};
-use testkit::{Cluster, Member, command, ours};
+use testkit::{Cluster, Member, command, get_request, ours, put_request};
 
 /// Runs a cluster with keys, copies the first member's directory to `copy`, and begins anew with the same ids.
 async fn begin_twice(cluster: &mut Cluster, copy: &Path) {
@@ -99,8 +99,7 @@ async fn a_store_file_that_gives_eio_is_repaired_at_the_start_and_after_a_read()
     let member = &mut cluster.members[0];
     disk.fail_reads(&file, Errno::IO);
     let client = member.client();
-    let read =
-        tokio::spawn(async move { client.range(RangeRequest { key: "k000".into(), ..Default::default() }).await });
+    let read = tokio::spawn(async move { client.range(get_request("k000")).await });
     let stopped = member.ended().await;
     read.abort();
     assert!(stopped.log.contains("Restart the member: it repairs the damage"));
@@ -175,7 +174,7 @@ mod with_etcd {
         cluster.members[2].terminate().await;
         let client = cluster.members[0].client();
         for _ in 0..60 {
-            client.put(PutRequest { key: "k000".into(), ..PutRequest::default() }).await.unwrap();
+            client.put(put_request("k000", "")).await.unwrap();
         }
         // After a restart, etcd has only the entries since its last snapshot. Either may lead then, so both must have
         // applied the puts. etcd 3.5.1 can lose an applied write if it is killed.

@@ -1,7 +1,7 @@
 //! A protection causes no outage and no false alarm where nothing is lost.
 
 use super::support::{
-    IN_DOUBT, WAITING, expect_refusal, expect_values, fill, flip, put, rebuilds, tear_unacknowledged_write,
+    IN_DOUBT, WAITING, expect_refusal, expect_values, fill, flip, rebuilds, tear_unacknowledged_write,
 };
 use crate::SHORT;
 use crate::records::mark;
@@ -10,7 +10,7 @@ use proto::etcdserverpb::DeleteRangeRequest;
 use rustix::io::Errno;
 use std::io::Write;
 use testkit::damage::{self, Log};
-use testkit::{Cluster, Member, command, http1, ours, until};
+use testkit::{Cluster, Member, command, http1, ours, put_eventually, until};
 
 /// The report in one line, whatever the exit code is.
 fn doctor(member: &Member) -> String {
@@ -43,13 +43,13 @@ async fn a_member_that_was_killed_with_a_full_disk_votes_at_once() {
 
     let log = cluster.members[1].data.join("member/log");
     disk.fail_writes(&log, Errno::NOSPC);
-    put(&cluster.members[0], "last").await;
+    put_eventually(&cluster.members[0].client(), "last", "").await;
     until("a write is repeated", async || (disk.affected_calls() > 1).then_some(())).await;
     cluster.crash_all();
     disk.release();
 
     (0..2).for_each(|number| cluster.members[number].start());
-    put(&cluster.members[1], "later").await;
+    put_eventually(&cluster.members[1].client(), "later", "").await;
     assert!(!mark(&cluster.members[1]).await.contains(IN_DOUBT));
 }
 
@@ -83,7 +83,7 @@ async fn a_stop_with_a_disk_that_filled_during_a_deletion_casts_no_suspicion_on_
     let file = damage::segments(&member.data, Log::Revisions).pop().expect("a segment");
     std::fs::File::options().append(true).open(file).unwrap().write_all(&[7; 10]).unwrap();
     member.start();
-    put(member, "later").await;
+    put_eventually(&member.client(), "later", "").await;
     member.logged("the end of the revision log was torn").await;
     expect_no_suspicion(member).await;
 }
@@ -125,7 +125,7 @@ async fn a_leader_that_has_run_all_along_proves_that_a_torn_write_was_not_lost()
     fill(&cluster).await;
     cluster.make_leader(0).await;
     cluster.members[2].crash();
-    put(&cluster.members[0], "last").await;
+    put_eventually(&cluster.members[0].client(), "last", "").await;
 
     cluster.members[1].crash();
     tear_unacknowledged_write(&cluster.members[1]);
@@ -133,7 +133,7 @@ async fn a_leader_that_has_run_all_along_proves_that_a_torn_write_was_not_lost()
 
     let member = &mut cluster.members[1];
     member.start();
-    put(member, "later").await;
+    put_eventually(&member.client(), "later", "").await;
     member.logged(IN_DOUBT).await;
     member.logged("the write-ahead log has all committed entries").await;
     assert!(!doctor(member).contains("may have lost acknowledged"));
@@ -171,7 +171,7 @@ async fn a_wait_for_all_voters_is_named_survives_restarts_and_leaves_no_warning(
     member.crash();
     member.flags(&["--torn-tail-timeout=2s"]);
     member.start();
-    put(member, "later").await;
+    put_eventually(&member.client(), "later", "").await;
     await_metric(member, "quorate_recorded_repairs{kind=\"possible-loss\"} 1").await;
     let concluded = member.data.join("member/possible-loss");
     until("the wait is concluded", async || concluded.exists().then_some(())).await;
@@ -189,7 +189,7 @@ async fn a_wait_for_all_voters_is_named_survives_restarts_and_leaves_no_warning(
 async fn a_copy_of_a_running_single_member_starts_with_a_warning() {
     let mut cluster = Cluster::start("alarm-copy", 1, &[]).await;
     let early_log = cluster.directory.join("log");
-    put(&cluster.members[0], "first").await;
+    put_eventually(&cluster.members[0].client(), "first", "").await;
     damage::copy(&cluster.members[0].data.join("member/log"), &early_log);
     fill(&cluster).await;
     cluster.kill_all_when_durable().await;
@@ -199,7 +199,7 @@ async fn a_copy_of_a_running_single_member_starts_with_a_warning() {
     for _ in 0..2 {
         member.start();
         expect_values(member).await;
-        put(member, "later").await;
+        put_eventually(&member.client(), "later", "").await;
         member.logged("the write-ahead log lacks its end").await;
         await_metric(member, "quorate_recorded_repairs{kind=\"possible-loss\"} 1").await;
         member.crash();

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use testkit::certificates::{self, authority, sign};
 use testkit::damage::Log;
+use testkit::relay::{CUT, Connection, PASS, Piece, Relay, unchanged};
 use testkit::{Cluster, Member, http1, in_time, peer_port, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -84,35 +85,24 @@ async fn next_request(listener: &TcpListener) -> (TcpStream, Vec<u8>) {
     .await
 }
 
-/// Forwards the connections at `listener` to `port`. It changes a byte of the first snapshot, and cuts the second.
-async fn faulty_proxy(listener: TcpListener, port: u16) {
-    let snapshots = Arc::new(AtomicUsize::new(0));
-    while let Ok((mut client, _)) = listener.accept().await {
-        let Ok(mut server) = TcpStream::connect(("127.0.0.1", port)).await else { continue };
-        let snapshots = snapshots.clone();
-        tokio::spawn(async move {
-            let ((mut requests, mut to_client), (mut responses, mut to_server)) = (client.split(), server.split());
-            let forward = async {
-                let (mut buffer, mut number) = (vec![0; 1 << 16], None);
-                while let Ok(length @ 1..) = requests.read(&mut buffer).await {
-                    let offset = buffer[..length].windows(6).position(|bytes| bytes == b"value ");
-                    if let Some(offset) = offset.filter(|_| number.is_none()) {
-                        match *number.insert(snapshots.fetch_add(1, Ordering::Relaxed)) {
-                            0 => buffer[offset] ^= 1,
-                            1 => return to_server.write_all(&buffer[..offset]).await,
-                            _ => {}
-                        }
-                    }
-                    to_server.write_all(&buffer[..length]).await?;
+/// Changes a byte of the first snapshot, and cuts the second.
+async fn damage_snapshots(mut connection: Connection, snapshots: Arc<AtomicUsize>) -> std::io::Result<()> {
+    let mut is_counted = false;
+    let damage = async move |piece: &mut Piece| {
+        if !is_counted && let Some(offset) = piece.bytes.windows(6).position(|bytes| bytes == b"value ") {
+            is_counted = true;
+            match snapshots.fetch_add(1, Ordering::Relaxed) {
+                0 => piece.bytes[offset] ^= 1,
+                1 => {
+                    piece.bytes.truncate(offset);
+                    return CUT;
                 }
-                Ok(())
-            };
-            tokio::select! {
-                _ = forward => {}
-                _ = tokio::io::copy(&mut responses, &mut to_client) => {}
+                _ => {}
             }
-        });
-    }
+        }
+        PASS
+    };
+    connection.filter(damage, unchanged).await
 }
 
 #[tokio::test]
@@ -128,7 +118,8 @@ async fn a_snapshot_that_is_changed_or_cut_in_transit_is_fetched_again() {
     member.logged("the requester does not answer at the peer URLs").await;
     assert!(!crate::records::mark(&cluster.members[others[0]]).await.contains(SENDING));
     let member = &mut cluster.members[follower];
-    tokio::spawn(faulty_proxy(TcpListener::bind(("127.0.0.1", member.peer_port)).await.unwrap(), hidden));
+    let snapshots = Arc::<AtomicUsize>::default();
+    Relay::start(member.peer_port, hidden, move |connection| damage_snapshots(connection, snapshots.clone())).await;
     expect_values(member).await;
     member.logged("corrupted in transit").await;
     member.logged("the transfer was interrupted").await;

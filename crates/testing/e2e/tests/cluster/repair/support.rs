@@ -3,7 +3,7 @@
 use crate::records::{first_records, mark, records};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use testkit::damage::{self, Log};
-use testkit::{Cluster, Member, Stopped, command, ours, until};
+use testkit::{Cluster, Member, Stopped, command, get_request, ours, put_request, until};
 
 pub const KEYS: usize = 30;
 pub const IN_DOUBT: &str = "the write-ahead log may have lost its end";
@@ -18,20 +18,15 @@ fn value(number: usize) -> String {
 pub async fn fill(cluster: &Cluster) {
     let client = cluster.members[cluster.leader().await].client();
     for number in 0..KEYS {
-        let put = PutRequest { key: format!("k{number:03}").into(), value: value(number).into(), ..Default::default() };
+        let put = put_request(format!("k{number:03}"), value(number));
         client.put(put).await.expect("a put");
     }
     cluster.wait_until_durable().await;
 }
 
-pub async fn put(member: &Member, key: &'static str) {
-    let put = PutRequest { key: key.into(), ..PutRequest::default() };
-    until("a put succeeds", async || member.client().put(put.clone()).await.ok()).await;
-}
-
 /// Makes a linearizable read.
 pub async fn has_key(member: &Member, key: &'static str) -> bool {
-    let range = RangeRequest { key: key.into(), ..Default::default() };
+    let range = get_request(key);
     until("a read succeeds", async || member.client().range(range.clone()).await.ok()).await.count == 1
 }
 

@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use testkit::damage::{self, Log, frame_ends};
 use testkit::manual::Page;
-use testkit::{Cluster, Member, command, http1, ours, until};
+use testkit::{Cluster, Member, command, http1, ours, put_request, until};
 
 const SYNCS: &str = "--unsafe-no-fsync=false";
 const LOST: &str = "this member has lost entries that it had applied";
@@ -24,7 +24,7 @@ async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
     damage::copy(&cluster.members[1].data, &image);
     cluster.members[1].signal(rustix::process::Signal::CONT);
     cluster.make_leader(0).await;
-    let put = PutRequest { key: "last".into(), value: "last".repeat(1000).into(), ..Default::default() };
+    let put = put_request("last", "last".repeat(1000));
     cluster.members[0].client().put(put).await.expect("a put");
     cluster.crash_all();
     let data = &cluster.members[1].data;

@@ -1,11 +1,11 @@
 //! A member keeps its term and its vote although the last block of its log is lost.
 
-use super::support::{IN_DOUBT, SETTLED, fill, has_key, put, tear_unacknowledged_write};
+use super::support::{IN_DOUBT, SETTLED, fill, has_key, tear_unacknowledged_write};
 use crate::SHORT;
 use crate::records::mark;
 use rustix::process::Signal;
 use testkit::damage::{self, Log};
-use testkit::{Cluster, Member, until};
+use testkit::{Cluster, Member, put_eventually, until};
 
 /// Members 1 and 2 have replaced the paused member 0, acknowledged a put and crashed. Member 1 has then lost all that it
 /// has written since the pause. Unless it `is_torn`, its log shows no trace of that.
@@ -13,7 +13,7 @@ async fn lose_vote_and_put(title: &str, is_torn: bool) -> Cluster {
     let mut cluster = Cluster::start(title, 3, &SHORT).await;
     fill(&cluster).await;
     cluster.make_leader(0).await;
-    put(&cluster.members[0], "before").await;
+    put_eventually(&cluster.members[0].client(), "before", "").await;
     cluster.wait_until_durable().await;
 
     // Its vote for another leader cannot be in the copy, because all are paused.
@@ -21,7 +21,7 @@ async fn lose_vote_and_put(title: &str, is_torn: bool) -> Cluster {
     cluster.members.iter().for_each(Member::pause);
     damage::copy(&cluster.members[1].data, &image);
     cluster.members[1..].iter().for_each(|member| member.signal(Signal::CONT));
-    put(&cluster.members[2], "last").await;
+    put_eventually(&cluster.members[2].client(), "last", "").await;
     (1..3).for_each(|number| cluster.members[number].crash());
 
     let data = &cluster.members[1].data;
@@ -77,7 +77,7 @@ async fn a_missing_damaged_or_older_record_refuses_no_start_and_disturbs_no_lead
     let record = cluster.members[1].data.join("member/vote");
     let older = std::fs::read(&record).unwrap();
     cluster.make_leader(0).await;
-    put(&cluster.members[1], "first").await;
+    put_eventually(&cluster.members[1].client(), "first", "").await;
     let term = cluster.members[0].status().await.expect("a status").raft_term;
 
     for (contents, is_torn) in
@@ -92,7 +92,7 @@ async fn a_missing_damaged_or_older_record_refuses_no_start_and_disturbs_no_lead
         }
 
         member.start();
-        put(member, "later").await;
+        put_eventually(&member.client(), "later", "").await;
         assert_eq!(mark(member).await.contains(IN_DOUBT), is_torn);
         until("the doubt ends", async || (!member.data.join("member/tail-in-doubt").exists()).then_some(())).await;
         assert!(std::fs::read(&record).is_ok_and(|bytes| Some(&bytes[..]) != contents), "the record is written anew");

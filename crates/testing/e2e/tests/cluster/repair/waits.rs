@@ -1,9 +1,9 @@
 //! A member in doubt waits for the voters that it needs, until a person decides otherwise.
 
-use super::support::{WAITING, expect_values, fill, put, tear_unacknowledged_write};
+use super::support::{WAITING, expect_values, fill, tear_unacknowledged_write};
 use crate::SHORT;
 use std::process::{Command, Output};
-use testkit::{Cluster, Member, command, damage, http1, ours, until};
+use testkit::{Cluster, Member, command, damage, http1, ours, put_eventually, until};
 
 const REPORT: &str = "acknowledged writes may be lost";
 
@@ -65,7 +65,7 @@ async fn the_wait_names_the_voter_and_a_command_that_ends_it_once() {
     expect_advice(member, accept);
 
     assert!(run_in_shell(accept).status.success());
-    put(member, "later").await;
+    put_eventually(&member.client(), "later", "").await;
     expect_values(member).await;
     member.logged(REPORT).await;
     until("the decision is used", async || (!member.data.join("member/loss-accepted").exists()).then_some(())).await;
@@ -100,7 +100,7 @@ async fn a_loss_can_be_accepted_while_the_member_is_stopped() {
 
     assert!(run_in_shell(reason.split('`').nth(1).expect("a command")).status.success());
     member.start();
-    put(member, "later").await;
+    put_eventually(&member.client(), "later", "").await;
     member.logged(REPORT).await;
 }
 
@@ -110,7 +110,7 @@ async fn nobody_waits_for_a_voter_that_returns_without_data() {
     damage::wipe(&cluster.members[2].data);
     cluster.members[2].start();
 
-    put(&cluster.members[2], "later").await;
+    put_eventually(&cluster.members[2].client(), "later", "").await;
     expect_values(&mut cluster.members[2]).await;
     cluster.members[1].logged("no longer waiting for a voter that has lost its data").await;
     cluster.members[1].logged(REPORT).await;
@@ -128,7 +128,7 @@ async fn a_voter_with_damaged_files_is_awaited_although_it_asks_for_a_new_id() {
     assert!(status == 503 && text.contains(&reason), "{text}");
 
     assert!(run_in_shell(reason.split('`').nth(1).expect("a command")).status.success());
-    put(&cluster.members[2], "later").await;
+    put_eventually(&cluster.members[2].client(), "later", "").await;
     expect_values(&mut cluster.members[2]).await;
 }
 

@@ -5,7 +5,7 @@ use prost::Message;
 use proto::authpb::Permission;
 use proto::etcdserverpb::*;
 use proto::methods::path;
-use testkit::{Cluster, grpc};
+use testkit::{Cluster, grpc, put_request};
 use tonic::Code;
 use tonic::transport::Channel;
 
@@ -63,7 +63,7 @@ async fn auth_entries_that_change_no_users_crash_no_member() {
         for through in [0, 2] {
             ask_all(&grpc::channel(&cluster.members[through])).await;
         }
-        let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+        let put = put_request("k", "");
         assert_eq!(code_of(&grpc::channel(&cluster.members[0]), path::PUT, put).await, Code::Ok);
         cluster.wait_until_consistent().await;
         // A restart replays the entries from the log.

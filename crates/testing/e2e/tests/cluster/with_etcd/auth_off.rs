@@ -6,7 +6,7 @@ use proto::etcdserverpb::{
 };
 use proto::methods::path;
 use quorate_client::{Client, Config, Credentials};
-use testkit::{Cluster, grpc};
+use testkit::{Cluster, grpc, put_request};
 
 #[tokio::test]
 async fn authentication_is_reported_as_disabled() {
@@ -29,14 +29,14 @@ async fn authentication_is_reported_as_disabled() {
             let ResponseHeader { revision, cluster_id, member_id, raft_term } = status.header.expect("a header");
             assert!(cluster_id != 0 && member_id != 0 && raft_term != 0, "a whole header");
             lines.push(format!("enabled {} revision {} @{revision}", status.enabled, status.auth_revision));
-            let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+            let put = put_request("k", "");
             let _: PutResponse = grpc::unary(&channel, path::PUT, put).await.expect("a put");
         }
         let mut config = Config::to([cluster.members[0].endpoint()]);
         config.credentials = Some(Credentials::user("root", "x"));
         let client = Client::new(config).expect("a client");
         client.log_in().await.expect("login succeeds without a token");
-        client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.expect("a put");
+        client.put(put_request("k", "")).await.expect("a put");
         transcripts.push(lines);
     }
     let [ours, real] = &transcripts[..] else { panic!("two clusters") };

@@ -8,7 +8,7 @@ use proto::etcdserverpb::{
 };
 use quorate_client::Client;
 use std::path::PathBuf;
-use testkit::{Cluster, Member, etcd_3_5, etcd_3_7, our_program, until};
+use testkit::{Cluster, Member, etcd_3_5, etcd_3_7, our_program, put_request, until};
 
 const EQUAL: &str = "the keys of a peer equal";
 
@@ -26,10 +26,6 @@ pub async fn await_alarm(client: &Client, member_id: u64) {
     let raised = async || Some(client.alarm_list().await.ok()?.alarms).filter(|alarms| !alarms.is_empty());
     let alarms = until("an alarm is raised", raised).await;
     assert_eq!(alarms, [AlarmMember { member_id, alarm: AlarmType::Corrupt.into() }]);
-}
-
-fn put(key: &str, lease: i64) -> PutRequest {
-    PutRequest { key: key.to_owned().into(), value: "value".into(), lease, ..PutRequest::default() }
 }
 
 fn txn(requests: impl IntoIterator<Item = Request>) -> TxnRequest {
@@ -52,7 +48,8 @@ async fn a_txn_that_only_etcd_applies_stops_the_member_of_quorate() {
     let id = cluster.id(0).await;
 
     let future = RangeRequest { key: "k".into(), revision: 1000, ..RangeRequest::default() };
-    let refused = client.txn(txn([Request::RequestRange(future), Request::RequestPut(put("k", 0))])).await;
+    let refused =
+        client.txn(txn([Request::RequestRange(future), Request::RequestPut(put_request("k", "value"))])).await;
     assert!(refused.expect_err("the revision is missing").to_string().contains("future revision"));
 
     await_alarm(&client, id).await;
@@ -83,7 +80,7 @@ async fn a_leader_of_etcd_that_differs_without_a_sign_is_found() {
     })
     .await;
 
-    client.put(put("k", -7)).await.expect("a put with the lease");
+    client.put(PutRequest { lease: -7, ..put_request("k", "value") }).await.expect("a put with the lease");
     await_alarm(&client, id).await;
 }
 
@@ -98,11 +95,11 @@ async fn staying_equal(etcd: PathBuf) {
     };
 
     for step in 0..4 {
-        client.put(put("k", 0)).await.expect("a put");
+        client.put(put_request("k", "value")).await.expect("a put");
         compact().await;
-        client.put(put("other", 0)).await.expect("a put");
+        client.put(put_request("other", "value")).await.expect("a put");
         let mut requests = vec![Request::RequestDeleteRange(everything.clone())];
-        requests.extend((step % 2 == 0).then(|| Request::RequestPut(put("k", 0))));
+        requests.extend((step % 2 == 0).then(|| Request::RequestPut(put_request("k", "value"))));
         client.txn(txn(requests)).await.expect("a txn");
         if step >= 2 {
             compact().await;
@@ -111,12 +108,15 @@ async fn staying_equal(etcd: PathBuf) {
         // An alarm would follow the second comparison of this state.
         for _ in 0..2 {
             let before = hashes(&cluster.members[2]).await;
-            client.txn(txn([Request::RequestPut(put("k", 404))])).await.expect_err("the lease is missing");
+            client
+                .txn(txn([Request::RequestPut(PutRequest { lease: 404, ..put_request("k", "value") })]))
+                .await
+                .expect_err("the lease is missing");
             until("the leader is compared", async || (hashes(&cluster.members[2]).await > before).then_some(())).await;
         }
     }
 
-    client.put(put("k", 0)).await.expect("no alarm is active");
+    client.put(put_request("k", "value")).await.expect("no alarm is active");
     assert!(!cluster.members[0].terminate().await.log.contains("the keys of a peer differ"));
 }
 

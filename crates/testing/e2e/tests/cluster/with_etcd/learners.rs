@@ -5,14 +5,14 @@ use proto::etcdserverpb::*;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use proto::methods::path;
 use std::path::PathBuf;
-use testkit::{Cluster, Member, grpc, http1};
+use testkit::{Cluster, Member, grpc, http1, put_request};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// A cluster of one real etcd, and `program` as its learner.
 async fn with_learner(title: &str, program: PathBuf) -> Cluster {
     let mut cluster = without_last(title, vec![testkit::etcd_3_5("etcd"), program]).await;
-    let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
+    let put = put_request("k", "v");
     cluster.members[0].client().put(put).await.expect("a put");
     add_last(&mut cluster, 0).await;
     cluster
@@ -67,7 +67,7 @@ async fn asked(channel: &Channel) -> Vec<(&'static str, (i32, String))> {
         ask!(StatusResponse, path::STATUS, StatusRequest {}),
         ask!(RangeResponse, path::RANGE, range(true)),
         ask!(RangeResponse, path::RANGE, range(false)),
-        ask!(PutResponse, path::PUT, PutRequest { key: "k".into(), ..PutRequest::default() }),
+        ask!(PutResponse, path::PUT, put_request("k", "")),
         ask!(TxnResponse, path::TXN, txn),
         ask!(LeaseGrantResponse, path::LEASE_GRANT, LeaseGrantRequest { id: 0, ttl: 60 }),
         ask!(LeaseLeasesResponse, path::LEASE_LEASES, LeaseLeasesRequest {}),

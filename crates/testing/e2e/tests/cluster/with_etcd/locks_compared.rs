@@ -8,7 +8,7 @@ use proto::v3electionpb::*;
 use proto::v3lockpb::*;
 use quorate_client::Client;
 use std::time::Duration;
-use testkit::{Cluster, Member, grpc};
+use testkit::{Cluster, Member, get_request, grpc};
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
@@ -100,7 +100,7 @@ impl Side {
 
     /// The store's revision.
     async fn revision(&self) -> i64 {
-        let range = RangeRequest { key: "-".into(), ..RangeRequest::default() };
+        let range = get_request("-");
         let found: RangeResponse = self.ask(path::RANGE, range).await.expect("a range");
         found.header.expect("a header").revision
     }

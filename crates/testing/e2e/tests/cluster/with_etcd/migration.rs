@@ -3,7 +3,7 @@
 use crate::migration::{HELD, await_version, cluster_version, etcdctl};
 use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use testkit::load::Load;
-use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program};
+use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, put_request};
 
 async fn switch(cluster: &mut Cluster, number: usize) {
     cluster.make_leader((number + 1) % 3).await;
@@ -15,7 +15,7 @@ async fn switch(cluster: &mut Cluster, number: usize) {
 
 async fn compact_all(cluster: &Cluster) {
     let client = cluster.client();
-    let put = client.put(PutRequest { key: "a".into(), ..Default::default() }).await.expect("a put");
+    let put = client.put(put_request("a", "")).await.expect("a put");
     let revision = put.header.expect("a header").revision;
     client.compact(CompactionRequest { revision, physical: true }).await.expect("a compaction");
 }

@@ -16,21 +16,17 @@ use quorate_client::{Client, Watcher};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, grpc, http1};
-
-fn put(key: String, value: String, lease: i64) -> PutRequest {
-    PutRequest { key: key.into(), value: value.into(), lease, ..PutRequest::default() }
-}
+use testkit::{Cluster, get_request, grpc, http1, put_request};
 
 /// Sends every kind of request through this member. `tag` separates the keys of different rounds.
 async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     let found = async |key: String| {
-        let range = RangeRequest { key: key.into(), ..RangeRequest::default() };
+        let range = get_request(key);
         let response = client.range(range).await.expect("a range");
         response.kvs.first().map(|kv| String::from_utf8_lossy(&kv.value).into_owned())
     };
     for number in 0..5 {
-        client.put(put(format!("{tag}/key{number}"), format!("value{number}"), 0)).await.expect("a put");
+        client.put(put_request(format!("{tag}/key{number}"), format!("value{number}"))).await.expect("a put");
     }
     let two = DeleteRangeRequest {
         key: format!("{tag}/key3").into(),
@@ -50,14 +46,14 @@ async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     let txn = TxnRequest {
         compare: vec![guard],
         success: vec![
-            op(Request::RequestPut(put(format!("{tag}/key0"), "swapped".to_owned(), 0))),
+            op(Request::RequestPut(put_request(format!("{tag}/key0"), "swapped".to_owned()))),
             op(Request::RequestDeleteRange(DeleteRangeRequest {
                 key: format!("{tag}/key1").into(),
                 ..Default::default()
             })),
-            op(Request::RequestRange(RangeRequest { key: format!("{tag}/key2").into(), ..Default::default() })),
+            op(Request::RequestRange(get_request(format!("{tag}/key2")))),
         ],
-        failure: vec![op(Request::RequestPut(put(format!("{tag}/wrong"), String::new(), 0)))],
+        failure: vec![op(Request::RequestPut(put_request(format!("{tag}/wrong"), String::new())))],
     };
     assert!(client.txn(txn.clone()).await.expect("a txn").succeeded);
     assert!(!client.txn(txn).await.expect("a txn").succeeded);
@@ -65,7 +61,10 @@ async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     assert_eq!(found(format!("{tag}/key1")).await, None);
 
     client.lease_grant(LeaseGrantRequest { id: lease, ttl: 600 }).await.expect("a lease");
-    client.put(put(format!("{tag}/leased"), "with a lease".to_owned(), lease)).await.expect("a put");
+    client
+        .put(PutRequest { lease, ..put_request(format!("{tag}/leased"), "with a lease".to_owned()) })
+        .await
+        .expect("a put");
     let renewed = client.lease_keep_alive_once(lease).await.expect("a renewal");
     assert_eq!((renewed.id, renewed.ttl), (lease, 600));
     let left =
@@ -219,7 +218,7 @@ async fn snapshot(title: &str, ours: [bool; 3], from: usize, to: usize) {
     cluster.members[to].crash();
     let client = cluster.members[from].client();
     for number in 0..300 {
-        client.put(put(format!("key{}", number % 40), format!("value{number}"), 0)).await.expect("a put");
+        client.put(put_request(format!("key{}", number % 40), format!("value{number}"))).await.expect("a put");
     }
     one_of_each(&client, "before", 33).await;
     // etcd keeps 5000 entries in memory for slow followers, regardless of flags. After a restart it has only those

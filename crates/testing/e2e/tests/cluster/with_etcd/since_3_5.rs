@@ -6,7 +6,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
 use quorate_client::{Client, WatchStream};
-use testkit::{Cluster, grpc};
+use testkit::{Cluster, grpc, put, put_leased, put_request};
 
 /// The implementation that a cluster runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,11 +46,6 @@ async fn run_on_each<T>(title: &str, scenario: impl AsyncFn(&Client) -> T) -> Ve
     results
 }
 
-async fn put(client: &Client, key: &str, lease: i64) -> i64 {
-    let put = PutRequest { key: key.to_owned().into(), value: "value".into(), lease, ..PutRequest::default() };
-    client.put(put).await.expect("a put").header.expect("a header").revision
-}
-
 fn all_keys() -> RangeRequest {
     RangeRequest { key: "\0".into(), range_end: "\0".into(), ..RangeRequest::default() }
 }
@@ -64,7 +59,7 @@ async fn next(stream: &mut WatchStream) -> WatchResponse {
 async fn keys_only_lease() {
     let results = run_on_each("keys-only", async |client| {
         client.lease_grant(LeaseGrantRequest { id: 7, ttl: 600 }).await.expect("a lease");
-        put(client, "key", 7).await;
+        put_leased(client, "key", "value", 7).await;
         let found = client.range(RangeRequest { keys_only: true, ..all_keys() }).await.expect("a range");
         let whole = client.range(all_keys()).await.expect("a range");
         (found.kvs[0].lease, whole.kvs[0].lease)
@@ -78,7 +73,7 @@ async fn keys_only_lease() {
 async fn hash_revision() {
     let results = run_on_each("hash-revision", async |client| {
         for _ in 0..3 {
-            put(client, "key", 0).await;
+            put(client, "key", "value").await;
         }
         let [present, past] = [client.hash_kv(0).await.expect("a hash"), client.hash_kv(2).await.expect("a hash")];
         (present.hash_revision, past.hash_revision)
@@ -92,7 +87,7 @@ async fn hash_revision() {
 async fn hash_at_compacted() {
     let results = run_on_each("hash-compacted", async |client| {
         for _ in 2..=6 {
-            put(client, "key", 0).await;
+            put(client, "key", "value").await;
         }
         client.compact(CompactionRequest { revision: 4, physical: true }).await.expect("a compaction");
         (client.hash_kv(4).await, client.hash_kv(5).await.expect("a hash").hash)
@@ -124,7 +119,7 @@ async fn hash_while_compacting() {
     for (_, cluster) in &clusters {
         let client = cluster.client();
         for txn in 0..40 {
-            let put = |number| PutRequest { key: format!("{txn}/{number}").into(), ..PutRequest::default() };
+            let put = |number| put_request(format!("{txn}/{number}"), "");
             let op = |number| RequestOp { request: Some(Request::RequestPut(put(number))) };
             let txn = TxnRequest { success: (0..128).map(op).collect(), ..TxnRequest::default() };
             client.txn(txn).await.expect("a txn");
@@ -155,8 +150,8 @@ async fn sort_option() {
         grpc::unary::<_, RangeResponse>(&grpc::channel(&cluster.members[0]), path::RANGE, range.clone()).await
     };
     for (side, mut cluster) in sides("sort-option", 1, no_flags).await {
-        put(&cluster.client(), "a", 0).await;
-        put(&cluster.client(), "b", 0).await;
+        put(&cluster.client(), "a", "value").await;
+        put(&cluster.client(), "b", "value").await;
         if side == V3_5 {
             assert_eq!(ask(&cluster, &order).await.expect("3.5.1 accepts it").kvs.len(), 2);
             ask(&cluster, &target).await.expect_err("the member crashes");
@@ -209,7 +204,7 @@ async fn sort_ties() {
     let results = run_on_each("sort-ties", async |client| {
         // Every third key has been put twice.
         for number in (0..40).chain((0..40).step_by(3)) {
-            put(client, &format!("{number:02}"), 0).await;
+            put(client, &format!("{number:02}"), "value").await;
         }
         let by_version = RangeRequest { sort_target: SortTarget::Version.into(), sort_order: 1, ..all_keys() };
         let found = client.range(by_version).await.expect("a range");
@@ -233,7 +228,7 @@ async fn watch_id_minus_one() {
         assert!(created.created && created.watch_id == -1, "{created:?}");
         stream.create(watch(7)).await;
         assert_eq!(next(&mut stream).await.watch_id, 7);
-        put(client, "key", 0).await;
+        put(client, "key", "value").await;
         let mut before = [next(&mut stream).await.watch_id, next(&mut stream).await.watch_id];
         before.sort_unstable();
         assert_eq!(before, [-1, 7]);
@@ -241,8 +236,8 @@ async fn watch_id_minus_one() {
         let refused = next(&mut stream).await;
         assert_eq!(refused.cancel_reason, "mvcc: duplicate watch ID provided on the WatchStream");
         // The second event proves that the first was sent to all watches.
-        put(client, "key", 0).await;
-        put(client, "key", 0).await;
+        put(client, "key", "value").await;
+        put(client, "key", "value").await;
         let (mut seven, mut minus_one) = (0, 0);
         while seven < 2 {
             match next(&mut stream).await.watch_id {
@@ -264,12 +259,12 @@ async fn txn_range_refused() {
         let clients: Vec<Client> = cluster.members.iter().map(|member| member.client()).collect();
         let op = |request| RequestOp { request: Some(request) };
         let future = RangeRequest { key: "key".into(), revision: 100, ..RangeRequest::default() };
-        let write = PutRequest { key: "written".into(), ..PutRequest::default() };
+        let write = put_request("written", "");
         let ops = vec![op(Request::RequestRange(future)), op(Request::RequestPut(write))];
         let refused = clients[0].txn(TxnRequest { success: ops, ..TxnRequest::default() }).await;
         let refused = refused.expect_err("a range in the future");
         assert!(refused.has_message("etcdserver: mvcc: required revision is a future revision"), "{refused}");
-        put(&clients[0], "after", 0).await;
+        put(&clients[0], "after", "value").await;
         let mut present = Vec::new();
         for client in &clients {
             // The read is linearizable, so all earlier entries are applied.
@@ -292,7 +287,7 @@ async fn txn_keeps_deleted() {
         ..TxnRequest::default()
     };
     for (side, mut cluster) in sides("txn-keeps", 1, no_flags).await {
-        put(&cluster.client(), "key", 0).await;
+        put(&cluster.client(), "key", "value").await;
         let channel = grpc::channel(&cluster.members[0]);
         let answer = grpc::unary::<_, TxnResponse>(&channel, path::TXN, txn.clone()).await;
         if side != Ours {
@@ -310,12 +305,12 @@ async fn txn_keeps_deleted() {
 #[tokio::test]
 async fn hash_put_again() {
     let results = run_on_each("put-again", async |client| {
-        put(client, "a", 0).await;
-        put(client, "b", 0).await;
+        put(client, "a", "value").await;
+        put(client, "b", "value").await;
         client.compact(CompactionRequest { revision: 3, physical: true }).await.expect("a compaction");
         let op = |request| RequestOp { request: Some(request) };
         let delete = DeleteRangeRequest { key: "a".into(), range_end: "\0".into(), prev_kv: false };
-        let again = PutRequest { key: "a".into(), value: "again".into(), ..PutRequest::default() };
+        let again = put_request("a", "again");
         let success = vec![op(Request::RequestDeleteRange(delete)), op(Request::RequestPut(again))];
         client.txn(TxnRequest { success, ..TxnRequest::default() }).await.expect("a txn");
         client.hash_kv(0).await.expect("a hash").hash
@@ -330,11 +325,11 @@ async fn hash_put_again() {
 #[tokio::test]
 async fn tombstone_at_compacted() {
     let results = run_on_each("tombstone", async |client| {
-        put(client, "key", 0).await;
+        put(client, "key", "value").await;
         let delete = DeleteRangeRequest { key: "key".into(), ..DeleteRangeRequest::default() };
         let revision = client.delete(delete).await.expect("a delete").header.expect("a header").revision;
         client.compact(CompactionRequest { revision, physical: true }).await.expect("a compaction");
-        put(client, "key", 0).await;
+        put(client, "key", "value").await;
         let create = WatchCreateRequest { key: "key".into(), start_revision: 3, ..WatchCreateRequest::default() };
         let mut stream = client.watch_stream(create).await.expect("a stream");
         assert!(next(&mut stream).await.created);
@@ -384,7 +379,7 @@ async fn token_while_auth_off() {
 async fn text_no_utf8() {
     for (side, cluster) in sides("utf8", 1, no_flags).await {
         // Has the wire format of an AuthenticateRequest with a name and password.
-        let request = PutRequest { key: b"\xff"[..].into(), value: "x".into(), ..PutRequest::default() };
+        let request = put_request(b"\xff"[..], "x");
         let channel = grpc::channel(&cluster.members[0]);
         let answer = grpc::unary::<_, AuthenticateResponse>(&channel, path::AUTHENTICATE, request).await;
         let refused = answer.expect_err("no token");
@@ -411,7 +406,7 @@ async fn alarm_kind() {
         let raised = [AlarmMember { member_id: 5, alarm: 9 }];
         assert_eq!(answer.expect("a response").alarms, raised, "{side:?}");
         // An unknown alarm blocks nothing, survives a restart, and can be disarmed.
-        put(&cluster.client(), "key", 0).await;
+        put(&cluster.client(), "key", "value").await;
         cluster.crash_all();
         cluster.start_all();
         cluster.leader().await;
@@ -456,7 +451,7 @@ async fn txn_refusal_order() {
 #[tokio::test]
 async fn txn_nested_no_space() {
     let op = |request| RequestOp { request: Some(request) };
-    let put = PutRequest { key: "key".into(), ..PutRequest::default() };
+    let put = put_request("key", "");
     let nested = TxnRequest { success: vec![op(Request::RequestPut(put))], ..TxnRequest::default() };
     let txn = TxnRequest { success: vec![op(Request::RequestTxn(nested))], ..TxnRequest::default() };
     for (side, cluster) in sides("nested-no-space", 1, no_flags).await {

@@ -12,7 +12,7 @@ use std::process::Command;
 use std::time::UNIX_EPOCH;
 use store::snapshot::{Metadata, Reader};
 use testkit::archiver::Archiver;
-use testkit::{Cluster, Member, Scratch, command, our_program, ours};
+use testkit::{Cluster, Member, Scratch, command, get_request, our_program, ours, put};
 
 pub const FAST: &str = "--interval 20ms";
 /// The default of `--fallback-ttl`, in seconds.
@@ -217,11 +217,6 @@ pub fn endpoints(cluster: &Cluster) -> String {
     cluster.members.iter().map(Member::endpoint).collect::<Vec<_>>().join(",")
 }
 
-/// Returns the revision.
-pub async fn put(client: &Client, key: &str, value: impl AsRef<[u8]>) -> i64 {
-    client.kv().put(key, value).await.expect("a put")
-}
-
 /// Writes a key, and waits until its revision can be restored.
 pub async fn put_stored(client: &Client, archiver: &Archiver, key: &str, value: &str) -> i64 {
     let revision = put(client, key, value).await;
@@ -238,7 +233,7 @@ pub async fn compact(client: &Client, revision: i64) {
 }
 
 pub async fn revision(client: &Client) -> i64 {
-    let range = RangeRequest { key: "any".into(), ..RangeRequest::default() };
+    let range = get_request("any");
     client.range(range).await.expect("a range").header.expect("a header").revision
 }
 

@@ -1,9 +1,9 @@
 //! The continuous backup of backup.md. The interval is shortened, and the example's time becomes a real one.
 
-use super::{has, put, restore_all};
+use super::{has, restore_all};
 use serde_json::Value;
 use testkit::manual::{Page, Running, metrics_port};
-use testkit::{Cluster, http1, until};
+use testkit::{Cluster, http1, put, until};
 
 pub const DIRECTORY: &str = "/mnt/backup/etcd";
 pub const TIME: &str = "2026-12-28 14:05";
@@ -72,8 +72,8 @@ async fn after_a_restore_with_a_random_token_a_timeline_must_be_chosen() {
 async fn check_and_restore(title: &str, uses_printed_token: bool) -> Result<String, String> {
     let (mut cluster, page, _archiver) = start_single(title).await;
     let client = cluster.client();
-    let time = time_of(&cluster, &page, put(&client, "before").await).await;
-    let last = put(&client, "after").await;
+    let time = time_of(&cluster, &page, put(&client, "before", "v").await).await;
+    let last = put(&client, "after", "v").await;
     stored(&page, "archive", last).await;
     assert_eq!(http1::get(metrics_port(&cluster.members[0]), "/health").await.status, 200);
     let checked = run(&page, &page.commands("Check the archive")[0]).await;
@@ -85,7 +85,7 @@ async fn check_and_restore(title: &str, uses_printed_token: bool) -> Result<Stri
     restore_all(&mut cluster, &page, uses_printed_token.then_some(token), last).await;
 
     // The archiver follows the new cluster, and the old one can still be restored.
-    stored(&page, "archive", put(&cluster.client(), "later").await).await;
+    stored(&page, "archive", put(&cluster.client(), "later", "v").await).await;
     assert_eq!(run(&page, &format!("rm backup.db\n{write}")).await.lines().next(), output.lines().next());
     page.try_run("etcdutl archive restore archive --output newest.db").await
 }
@@ -94,13 +94,13 @@ async fn check_and_restore(title: &str, uses_printed_token: bool) -> Result<Stri
 async fn keys_are_put_back_after_a_compaction() {
     let (cluster, page, _archiver) = start_single("guide-revert").await;
     let client = cluster.client();
-    let time = time_of(&cluster, &page, put(&client, "/app/color").await).await;
+    let time = time_of(&cluster, &page, put(&client, "/app/color", "v").await).await;
     page.run(&page.commands("Save a snapshot")[0]).await;
 
     let [from_archive, from_file] = &page.commands("Put keys back")[..] else { panic!("two blocks") };
     for block in [from_archive, from_file] {
         page.run("etcdctl del /app/ --prefix").await;
-        let last = put(&client, "other").await;
+        let last = put(&client, "other", "v").await;
         stored(&page, "archive", last).await;
         page.run(&format!("etcdctl compaction {last}")).await;
         // Without a terminal, `revert` cannot ask.

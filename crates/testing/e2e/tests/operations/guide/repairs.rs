@@ -1,8 +1,8 @@
 //! Repairs of a single member: its disk is lost or full, it was removed, or its clock is wrong.
 
-use super::{configure, has, put, secured};
-use testkit::Cluster;
+use super::{configure, has, secured};
 use testkit::manual::Page;
+use testkit::{Cluster, put};
 
 async fn all_are_healthy(page: &Page, check: &str, members: usize) {
     testkit::until("all members are healthy", async || {
@@ -20,7 +20,7 @@ async fn lost_data() {
 
 async fn replace_lost(page: Page, mut cluster: Cluster, scheme: &str) {
     cluster.make_leader(0).await;
-    put(&cluster.client(), "before").await;
+    put(&cluster.client(), "before", "v").await;
     // The others must know that the member has run.
     cluster.wait_for_membership().await;
     cluster.members[2].crash();
@@ -56,7 +56,7 @@ async fn removed_by_mistake() {
 
 async fn add_removed(page: Page, mut cluster: Cluster, scheme: &str) {
     cluster.make_leader(0).await;
-    put(&cluster.client(), "before").await;
+    put(&cluster.client(), "before", "v").await;
     let id = cluster.id(2).await;
     testkit::until("the member is removed", async || page.try_run(&format!("etcdctl member remove {id:x}")).await.ok())
         .await;
@@ -100,7 +100,7 @@ mod privileged {
         let [status, used, largest] = &page.commands("A full disk")[..] else { panic!("three blocks") };
         let output = testkit::until("the member reports the full disk", async || {
             for _ in 0..20 {
-                put(&client, "more").await;
+                put(&client, "more", "v").await;
             }
             Some(page.run(status).await).filter(|output| output.contains(FULL))
         })

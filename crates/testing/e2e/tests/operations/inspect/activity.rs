@@ -45,7 +45,7 @@ async fn the_activity_of_all_members_shows_only_what_the_user_may_read() {
 #[cfg(feature = "all")]
 mod with_etcd {
     use super::*;
-    use crate::inspect::support::put;
+    use testkit::put;
 
     #[tokio::test]
     async fn top_shows_the_rates_and_watchers_of_etcd() {

@@ -1,8 +1,8 @@
 //! A member that an operator has removed and added again is not reported as repaired.
 
 use super::operator::HASTY;
-use super::support::{PATIENT, diagnosed, etcdctl, put};
-use testkit::{Cluster, until};
+use super::support::{PATIENT, diagnosed, etcdctl};
+use testkit::{Cluster, put, until};
 
 #[tokio::test]
 async fn out_of_date_files_are_set_aside_without_a_repair() {

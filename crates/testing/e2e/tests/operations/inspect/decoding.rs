@@ -1,12 +1,12 @@
 //! Kubernetes objects in `get --decode`, `history`, `diff`, `revert` and the API of the console. The program `install`
 //! compares them with a real API server.
 
-use super::support::{command, enable_auth, etcdctl, put, start};
+use super::support::{command, enable_auth, etcdctl, start};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::json;
 use testkit::http1::{self, request};
-use testkit::our_program;
+use testkit::{our_program, put};
 
 const POD: &[u8] = include_bytes!("../../../../../base/k8s/testdata/pod.pb");
 const SECRET: &[u8] = include_bytes!("../../../../../base/k8s/testdata/secret.pb");

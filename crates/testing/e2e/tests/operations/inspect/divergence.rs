@@ -1,13 +1,13 @@
 //! Keys that differed before an import are found and raise the alarm. Equal ones cause no finding.
 
 use super::operator::{HASTY, Operator, Style, add_users, plan};
-use super::support::{PATIENT, etcdctl, put};
+use super::support::{PATIENT, etcdctl};
 use crate::import::restore;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType};
 use std::path::PathBuf;
 use testkit::certificates::Certificates;
-use testkit::{Cluster, Member, etcd_3_7, our_program, until};
+use testkit::{Cluster, Member, etcd_3_7, our_program, put, until};
 
 const EQUAL: &str = "the keys of a peer equal";
 const DIFFER: &str = "the keys of a peer differ";

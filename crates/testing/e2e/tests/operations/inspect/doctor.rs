@@ -1,13 +1,13 @@
 //! Findings whose causes need no further program. Those that take a `program` are caused in etcd too.
 
 use super::operator::{HASTY, Operator, Style, add_users, plan, secured};
-use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, put, start};
+use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, start};
 use futures_util::future::join_all;
 use std::path::PathBuf;
-use testkit::certificates;
 use testkit::load::Load;
 use testkit::manual::advised;
 use testkit::{Cluster, our_program};
+use testkit::{certificates, put};
 
 async fn losing_members(program: PathBuf) {
     let mut cluster = start("doctor-losses", vec![program; 3], &[]).await;

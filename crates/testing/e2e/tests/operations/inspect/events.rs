@@ -1,14 +1,14 @@
 //! `etcdctl events`: the members' records, and the causes of changes of leader.
 
 use super::operator::{Operator, Style, secured};
-use super::support::{PATIENT, ROOT, enable_auth, etcdctl, put};
+use super::support::{PATIENT, ROOT, enable_auth, etcdctl};
 use proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use proto::quoratepb::ReportBackupRequest;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
 use std::time::Duration;
-use testkit::{Cluster, Member, our_program, until};
+use testkit::{Cluster, Member, our_program, put, until};
 
 const RECORD: &str = "member/events";
 

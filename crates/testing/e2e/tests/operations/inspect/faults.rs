@@ -2,10 +2,10 @@
 
 use super::operator::{Operator, Style, add_users, plan, raise, secured};
 use super::relays::{Fault, Rule, behind_relays, sender};
-use super::support::{diagnosed, enable_auth, etcdctl, put, start};
+use super::support::{diagnosed, enable_auth, etcdctl, start};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, Process};
+use testkit::{Cluster, Process, put};
 
 /// These wait for timeouts and probes of the members.
 #[cfg(feature = "all")]

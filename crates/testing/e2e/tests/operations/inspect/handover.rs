@@ -1,11 +1,11 @@
 //! A half-broken leader hands over and loses no lease. `doctor`, the log and a metric give the reason.
 
 use super::relays::{Fault, behind_relays, sender};
-use super::support::{PATIENT, ROOT, enable_auth, etcdctl, put};
+use super::support::{PATIENT, ROOT, enable_auth, etcdctl};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
 use quorate_client::Client;
 use std::time::{Duration, Instant};
-use testkit::{Cluster, ELECTION, ELECTIONS, Member, SlowDisk, http1, until};
+use testkit::{Cluster, ELECTION, ELECTIONS, Member, SlowDisk, get_request, http1, put, put_request, until};
 
 const LEASE: i64 = 7;
 
@@ -50,7 +50,7 @@ async fn with_users_a_renewal_waits_for_no_disk() {
     let hasty = root.clone().with_timeout(Some(Duration::from_millis(300)));
     until("all stores block, with committed entries left", async || {
         let are_blocked = disks.iter().all(|disk| disk.affected_calls() > 0);
-        hasty.put(PutRequest { key: "key".into(), ..Default::default() }).await.err().filter(|_| are_blocked)
+        hasty.put(put_request("key", "")).await.err().filter(|_| are_blocked)
     })
     .await;
     assert!(testkit::in_time("a renewal", root.lease_keep_alive_once(LEASE)).await.expect("a renewal").ttl > 0);
@@ -135,7 +135,7 @@ mod timed {
                 (metrics.lines().filter(is_active).count() == 2).then_some(())
             })
             .await;
-            member.client().range(RangeRequest { key: "key".into(), ..Default::default() }).await.expect("a read");
+            member.client().range(get_request("key")).await.expect("a read");
         }
     }
 
@@ -143,8 +143,7 @@ mod timed {
     async fn restarts_of_sidecars_cause_at_most_one_election() {
         let (cluster, rule) = behind_relays(Cluster::plan("sidecars", 3, &ELECTIONS)).await;
         let term = async || {
-            let read =
-                cluster.members[0].client().range(RangeRequest { key: "key".into(), ..Default::default() }).await;
+            let read = cluster.members[0].client().range(get_request("key")).await;
             read.expect("a read").header.expect("a header").raft_term
         };
         for (are_all, elections_max) in [(true, 0), (false, 1)] {

@@ -1,10 +1,10 @@
 //! `doctor` shows two histories at any endpoint, and its commands keep either one.
 
-use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, put};
+use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl};
 use proto::quoratepb::SurveyRequest;
 use serde_json::Value;
 use testkit::manual::{Page, advised};
-use testkit::{Cluster, ELECTIONS, Member, damage, until};
+use testkit::{Cluster, ELECTIONS, Member, damage, put, until};
 
 const CHOICES: [&str; 3] = [
     "two-histories",

@@ -1,9 +1,9 @@
 //! `du`, `history`, `diff` and `revert`. Each test runs against etcd too.
 
-use super::support::{PATIENT, enable_auth, etcdctl, put, run, start};
+use super::support::{PATIENT, enable_auth, etcdctl, run, start};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use std::path::PathBuf;
-use testkit::{command, keys_below, our_program, ours, v2};
+use testkit::{command, keys_below, our_program, ours, put, put_request, v2};
 
 async fn sizes(program: PathBuf) {
     let is_ours = program == our_program();
@@ -62,7 +62,7 @@ async fn du_shows_the_history_that_fills_the_quota_until_it_is_compacted() {
         put(&client, key, vec![7; 300_000]).await;
         etcdctl(member, "del /jobs/ --prefix").await.expect(0, &[]);
     }
-    let excess = PutRequest { key: "k".into(), value: vec![7; 300_000].into(), ..PutRequest::default() };
+    let excess = put_request("k", vec![7; 300_000]);
     client.put(excess).await.expect_err("the quota is reached");
     etcdctl(member, "du").await.expect(0, &["900 kB     2         3  /jobs/\n"]);
     assert!(!etcdctl(member, "du /other/").await.stdout.contains("HISTORY"));

@@ -1,13 +1,13 @@
 //! The findings of `doctor --production`, their remedies, and its exit code.
 
 use super::operator::{Operator, Style, add_users, plan};
-use super::support::{PATIENT, etcdctl, put};
+use super::support::{PATIENT, etcdctl};
 use crate::archive::support::Archive;
 use serde_json::Value;
 use std::path::PathBuf;
 use testkit::certificates::{self, Certificates, authority, client_tls, sign};
 use testkit::manual::{Page, advised};
-use testkit::{Cluster, Member, Ports, Process, new_directory, our_program, until};
+use testkit::{Cluster, Member, Ports, Process, new_directory, our_program, put, until};
 use tls::Pair;
 
 /// The findings of a single secured member.

@@ -1,11 +1,11 @@
 //! The leader frees a quota that the history of Kubernetes has filled, and no other.
 
 use super::operator::{Operator, Style, secured};
-use super::support::{put, start};
+use super::support::start;
 use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest};
 use proto::quoratepb::ReportBackupRequest;
 use quorate_client::{Client, ErrorKind};
-use testkit::{Cluster, our_program, until};
+use testkit::{Cluster, our_program, put, until};
 
 const QUOTA: &str = "--quota-backend-bytes=4000000";
 const BUSY: &str = "/registry/configmaps/shop/busy";

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 use testkit::Cluster;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use testkit::relay::{Connection, PASS, Piece, Relay, unchanged};
 use tokio::sync::watch;
 
 /// What happens to a connection between members.
@@ -24,49 +23,31 @@ pub async fn behind_relays(mut cluster: Cluster) -> (Cluster, watch::Sender<Rule
     let rule = watch::Sender::<Rule>::new(Box::new(|_, _| Fault::None));
     let count = cluster.members.len();
     for (number, member) in cluster.members.iter_mut().enumerate() {
-        let (port, rule) = (cluster.ports.port((2 * count + number) as u16), rule.subscribe());
-        member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
-        let listener = TcpListener::bind(("127.0.0.1", member.peer_port)).await.expect("a reserved port");
-        tokio::spawn(async move {
-            while let Ok((from, _)) = listener.accept().await {
-                tokio::spawn(relay(from, number, port, rule.clone()));
-            }
-        });
+        let hidden = cluster.ports.port((2 * count + number) as u16);
+        let rule = rule.subscribe();
+        Relay::before_peer(member, hidden, move |connection| relay(connection, number, rule.clone())).await;
     }
     cluster.start_all();
     cluster.make_leader(0).await;
     (cluster, rule)
 }
 
-async fn relay(mut from: TcpStream, number: usize, port: u16, mut rule: watch::Receiver<Rule>) -> std::io::Result<()> {
-    let mut buffer = vec![0; 1 << 16];
-    let length = from.peek(&mut buffer).await?;
-    let head = String::from_utf8_lossy(&buffer[..length]).to_lowercase();
-    if rule.borrow()(number, &head) == Fault::Reset {
-        return Ok(());
-    }
-    let mut to = TcpStream::connect(("127.0.0.1", port)).await?;
-    let ((mut requests, mut back), (mut responses, mut forth)) = (from.split(), to.split());
-    let respond = async {
-        loop {
-            let fault = rule.borrow_and_update()(number, &head);
-            let length = tokio::select! {
-                () = std::future::ready(()), if fault == Fault::Reset => 0,
-                length = responses.read(&mut buffer), if fault != Fault::Stall && fault != Fault::Reset => length?,
-                changed = rule.changed() => if changed.is_ok() { continue } else { 0 },
-            };
-            if length == 0 {
-                return Ok(());
-            }
-            if fault == Fault::Delay {
-                tokio::time::sleep(Duration::from_millis(250)).await;
-            }
-            back.write_all(&buffer[..length]).await?;
+async fn relay(mut connection: Connection, number: usize, mut rule: watch::Receiver<Rule>) -> std::io::Result<()> {
+    let head = connection.head().await?;
+
+    let mut changes = rule.clone();
+    let own_head = head.clone();
+    let respond = async move |_: &mut Piece| {
+        drop(changes.wait_for(|rule| rule(number, &own_head) != Fault::Stall).await);
+        if changes.borrow()(number, &own_head) == Fault::Delay {
+            tokio::time::sleep(Duration::from_millis(250)).await;
         }
+        PASS
     };
     tokio::select! {
-        copied = tokio::io::copy(&mut requests, &mut forth) => copied.map(drop),
-        ended = respond => ended,
+        biased;
+        _ = rule.wait_for(|rule| rule(number, &head) == Fault::Reset) => Ok(()),
+        forwarded = connection.filter(unchanged, respond) => forwarded,
     }
 }
 

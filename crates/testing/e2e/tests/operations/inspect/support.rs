@@ -69,12 +69,6 @@ pub async fn start(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> Clust
     cluster
 }
 
-/// Returns the revision.
-pub async fn put(client: &Client, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> i64 {
-    let (key, value) = (key.as_ref().to_vec().into(), value.as_ref().to_vec().into());
-    client.put(PutRequest { key, value, ..PutRequest::default() }).await.expect("a put").header.unwrap().revision
-}
-
 /// Enables authentication with [`ROOT`] and `friend:f`, who may read and write below `/own/`.
 pub async fn enable_auth(member: &Member) {
     for line in [

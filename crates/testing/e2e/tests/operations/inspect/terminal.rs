@@ -1,9 +1,9 @@
 //! What a person at a terminal sees.
 
-use super::support::{PATIENT, command, put, start};
+use super::support::{PATIENT, command, start};
 use testkit::load::Load;
 use testkit::terminal::Terminal;
-use testkit::{our_program, poll};
+use testkit::{our_program, poll, put};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn top_follows_the_cluster_and_restores_the_terminal() {

@@ -10,8 +10,8 @@ use std::io;
 use std::ops::{Deref, DerefMut};
 use std::sync::Mutex;
 use std::time::Instant;
+use testkit::relay::{Connection, Relay, unchanged};
 use testkit::{Cluster, ELECTIONS};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 /// The members that are cut off, and their processes. All other processes are on the side of the majority.
@@ -66,21 +66,19 @@ fn socket(local: u16, remote: u16) -> Option<String> {
 }
 
 /// A connection across the partition is silent, and is closed when the partition ends.
-async fn relay(mut from: TcpStream, to: usize, port: u16, mut minority: watch::Receiver<Minority>) -> io::Result<()> {
+async fn relay(mut connection: Connection, to: usize, mut minority: watch::Receiver<Minority>) -> io::Result<()> {
     let accepted = Instant::now();
-    let ports = (from.peer_addr()?.port(), from.local_addr()?.port());
-    let mut member = TcpStream::connect(("127.0.0.1", port)).await?;
-    from.set_nodelay(true)?;
-    member.set_nodelay(true)?;
+    let ports = (connection.caller.peer_addr()?.port(), connection.caller.local_addr()?.port());
     tokio::select! {
         biased;
         _ = minority.wait_for(|it| it.separates(ports, accepted, to)) => {}
-        copied = tokio::io::copy_bidirectional(&mut from, &mut member) => return copied.map(drop),
+        forwarded = connection.filter(unchanged, unchanged) => return forwarded,
     }
+
     let mut dropped = tokio::io::sink();
     tokio::select! {
         _ = minority.wait_for(|it| !it.separates(ports, accepted, to)) => Ok(()),
-        copied = tokio::io::copy(&mut from, &mut dropped) => copied.map(drop),
+        copied = tokio::io::copy(&mut connection.caller, &mut dropped) => copied.map(drop),
     }
 }
 
@@ -97,14 +95,9 @@ impl Five {
         let mut cluster = Cluster::plan(title, 5, &[&ELECTIONS, &snapshots[..], flags].concat());
         let minority = watch::Sender::default();
         for (number, member) in cluster.members.iter_mut().enumerate() {
-            let (port, minority) = (cluster.ports.port(10 + number as u16), minority.subscribe());
-            member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
-            let listener = TcpListener::bind(("127.0.0.1", member.peer_port)).await.expect("a reserved port");
-            tokio::spawn(async move {
-                while let Ok((from, _)) = listener.accept().await {
-                    tokio::spawn(relay(from, number, port, minority.clone()));
-                }
-            });
+            let hidden = cluster.ports.port(10 + number as u16);
+            let minority = minority.subscribe();
+            Relay::before_peer(member, hidden, move |connection| relay(connection, number, minority.clone())).await;
         }
         Five { cluster, minority }
     }

@@ -7,6 +7,7 @@ mod membership;
 use super::*;
 use futures_util::future::join_all;
 use proto::etcdserverpb::MemberListRequest;
+use testkit::put_eventually;
 
 const REJOIN: [&str; 2] = ["--auto-rejoin", "--auto-rejoin-interval=0s"];
 const UNCHECKED: &str = "--strict-reconfig-check=false";
@@ -35,7 +36,7 @@ async fn expect_load(load: Load, members: &[Member]) {
     load.wait_for_writes(20).await;
     let acknowledged = load.stop().await;
     for member in members {
-        put(member, "later").await;
+        put_eventually(&member.client(), "later", "").await;
         expect_all(&member.client(), "load", &acknowledged).await;
     }
 }

@@ -4,7 +4,7 @@ use super::restores::restore;
 use super::{Setup, expect_logged, members, probe};
 use proto::etcdserverpb::{PutRequest, PutResponse};
 use proto::methods::path;
-use testkit::{http2, until};
+use testkit::{http2, put_request, until};
 
 const ADD: &str = "etcdutl cluster add-client app --prefix /app/";
 
@@ -26,7 +26,7 @@ async fn a_removed_application_is_cut_off_at_all_members_and_is_not_revived() {
         for member in &setup.cluster.members {
             let stream = probe::handshake(member.client_port, &pair, &["h2"]).await.expect("a handshake");
             let mut grpc = http2::Client::new(stream).await;
-            let _: PutResponse = grpc.unary(path::PUT, PutRequest { key: "/app/k".into(), ..Default::default() }).await;
+            let _: PutResponse = grpc.unary(path::PUT, put_request("/app/k", "")).await;
             open.push((grpc, probe::open(member.client_port, &pair).await.expect("a connection")));
         }
         setup.admin(&format!("{removal}; mv cluster/app {old}")).await;
@@ -135,7 +135,7 @@ async fn the_connection_of_a_user_that_deleted_itself_does_not_act_as_its_succes
     setup.admin("etcdutl cluster add-client ops --root; etcdctl user add x:y; etcdctl user grant-role x root").await;
     let stream = probe::handshake(setup.cluster.members[0].client_port, &setup.pair("cluster/ops"), &["h2"]).await;
     let mut grpc = http2::Client::new(stream.expect("a handshake")).await;
-    let _: PutResponse = grpc.unary(path::PUT, PutRequest { key: "k".into(), ..Default::default() }).await;
+    let _: PutResponse = grpc.unary(path::PUT, put_request("k", "")).await;
     setup.try_as("ops", "etcdctl --user x:y user delete ops").await.expect("a response");
 
     setup.admin("etcdctl user add ops --no-password").await;

@@ -6,7 +6,7 @@ use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest,
 use quorate_client::Client;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use testkit::Cluster;
+use testkit::{Cluster, get_request};
 
 /// An election extends every lease, so it must be short beside the TTL.
 const TIMING: [&str; 2] = ["--election-timeout", "500"];
@@ -47,7 +47,7 @@ async fn grant_with_key(client: &Client, id: i64) {
 }
 
 async fn exists(client: &Client, id: i64) -> bool {
-    let range = RangeRequest { key: key(id).into(), ..RangeRequest::default() };
+    let range = get_request(key(id));
     client.range(range).await.expect("a range").count == 1
 }
 

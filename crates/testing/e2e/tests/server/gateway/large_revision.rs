@@ -15,7 +15,7 @@ use proto::etcdserverpb::{
 use proto::methods::path;
 use serde_json::Value;
 use testkit::http2::{Client, Reader, frame};
-use testkit::{http1, in_time};
+use testkit::{http1, in_time, put_request};
 
 const KEYS: usize = 1_100;
 const VALUE_BYTES: usize = 8_000;
@@ -73,7 +73,7 @@ async fn a_large_revision_is_streamed_to_each_watcher() {
     let member = Single::start_as(testkit::our_program(), &["--max-txn-ops=220", "--max-request-bytes=2000000"]).await;
     let client = member.client();
     for first in (0..KEYS).step_by(220) {
-        let put = |number| PutRequest { key: key(number).into(), value: value(number).into(), ..Default::default() };
+        let put = |number| put_request(key(number), value(number));
         let success = (first..first + 220).map(|number| RequestOp { request: Some(Request::RequestPut(put(number))) });
         client.txn(TxnRequest { success: success.collect(), ..Default::default() }).await.expect("a txn");
     }
@@ -113,7 +113,7 @@ async fn a_large_revision_is_streamed_to_each_watcher() {
     check_line(&serde_json::from_slice(line).expect("JSON"));
 
     // The stream continues.
-    client.put(PutRequest { key: "k".into(), ..Default::default() }).await.expect("a put");
+    client.put(put_request("k", "")).await.expect("a put");
     assert_eq!(unread[0].0.next::<WatchResponse>().await.expect("a response").events.len(), 1);
     assert_eq!(websocket::receive(&mut socket).await.expect("a response")["result"]["events"][0]["kv"]["key"], "aw==");
 }

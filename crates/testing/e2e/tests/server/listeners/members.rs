@@ -3,7 +3,7 @@
 use crate::caller::{get, handshake, socket_directory, tcp};
 use proto::etcdserverpb::PutRequest;
 use testkit::certificates::{authority, flags, sign};
-use testkit::{Cluster, Member};
+use testkit::{Cluster, Member, put_request};
 
 /// Sets the peer URLs of all members.
 fn set_peer_urls(cluster: &mut Cluster, url: impl Fn(&Member) -> String) {
@@ -28,7 +28,7 @@ async fn three_members_form_a_cluster_over_tls() {
     set_peer_urls(&mut cluster, |member| format!("https://127.0.0.1:{}", member.peer_port));
     cluster.start_all();
     cluster.leader().await;
-    let put = PutRequest { key: "key".into(), ..PutRequest::default() };
+    let put = put_request("key", "");
     cluster.client().put(put).await.expect("a majority has the write");
     cluster.wait_until_consistent().await;
     let port = cluster.members[0].peer_port;
@@ -45,7 +45,7 @@ async fn members_form_a_cluster_over_unix_sockets() {
         set_peer_urls(&mut cluster, |member| format!("{scheme}://{directory}/{}.sock", member.name));
         cluster.start_all();
         cluster.leader().await;
-        let put = PutRequest { key: "key".into(), ..PutRequest::default() };
+        let put = put_request("key", "");
         cluster.client().put(put).await.expect("a majority has the write");
         cluster.wait_until_consistent().await;
     }

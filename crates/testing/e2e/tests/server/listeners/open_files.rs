@@ -7,7 +7,7 @@ use proto::methods::path;
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 use std::path::PathBuf;
 use testkit::http2::{Client, frame};
-use testkit::{Cluster, Member, appears, http1, in_time, until};
+use testkit::{Cluster, Member, appears, http1, in_time, put_request, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -53,7 +53,7 @@ async fn full_ports_leave_descriptors_for_the_logs_and_for_probes() {
     let _strangers = (connections(member.peer_port, VERSION, 40).await, connections(metrics, VERSION, 20).await);
     assert!(member.logged("too many client connections").await.contains(r#""open-files-limit":200"#));
     // Both logs begin a new segment.
-    let request = PutRequest { key: "large".into(), value: vec![7; 1 << 20].into(), ..PutRequest::default() };
+    let request = put_request("large", vec![7; 1 << 20]);
     for _ in 0..70 {
         early.unary::<PutResponse>(path::PUT, request.clone()).await;
     }
@@ -142,34 +142,16 @@ mod timed {
     use super::*;
     use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse};
     use std::time::Duration;
-    use tokio::net::TcpListener;
-
-    /// Relays a connection to `port`, with a delay of 50 ms in that direction.
-    async fn relay(from: TcpStream, port: u16) -> std::io::Result<()> {
-        let (mut requests, mut back) = from.into_split();
-        let (mut responses, mut onward) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
-        tokio::spawn(async move { tokio::io::copy(&mut responses, &mut back).await });
-        let mut buffer = Vec::with_capacity(4096);
-        while requests.read_buf(&mut buffer).await? > 0 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            onward.write_all(&buffer).await?;
-            buffer.clear();
-        }
-        Ok(())
-    }
+    use testkit::relay::{Relay, pausing, unchanged};
 
     /// The follower has three connections for renewals, so the last ones wait for more than two election timeouts.
     #[tokio::test]
     async fn renewals_that_wait_for_a_connection_succeed() {
         let mut cluster = Cluster::plan("waiting-renewals", 2, &["--election-timeout", "1000"]);
-        let port = cluster.ports.port(4);
-        let listener = TcpListener::bind(("127.0.0.1", cluster.members[0].peer_port)).await.expect("a reserved port");
-        tokio::spawn(async move {
-            while let Ok((from, _)) = listener.accept().await {
-                tokio::spawn(relay(from, port));
-            }
-        });
-        cluster.members[0].flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
+        Relay::before_peer(&mut cluster.members[0], cluster.ports.port(4), async |mut connection| {
+            connection.filter(pausing(Duration::from_millis(50)), unchanged).await
+        })
+        .await;
         limit(&mut cluster.members[1], LIMIT);
         cluster.start_all();
         cluster.make_leader(0).await;

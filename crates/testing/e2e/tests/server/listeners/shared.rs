@@ -3,9 +3,9 @@
 use crate::caller::{get, handshake, has, http2, put, tcp};
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
 use proto::methods::path;
-use testkit::Cluster;
 use testkit::certificates::{authority, flags, sign};
 use testkit::http2::Client;
+use testkit::{Cluster, put_request};
 use tls::Stream;
 
 #[tokio::test]
@@ -54,7 +54,7 @@ async fn a_long_answer_arrives_whole_over_tls() {
     let mut client = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
     let value = vec![b'v'; 1 << 20];
     for number in 0..8 {
-        let put = PutRequest { key: number.to_string().into(), value: value.clone().into(), ..PutRequest::default() };
+        let put = put_request(number.to_string(), &value);
         cluster.client().put(put).await.expect("the put succeeds");
     }
     let range = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };

@@ -9,8 +9,8 @@ use tokio::io::AsyncWriteExt;
 
 use super::headers::answered;
 use super::member::start;
-use testkit::http2;
 use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, client_preface, frame, literal, string};
+use testkit::{get_request, http2};
 
 /// Values from the Go client 3.5.0 and from gRPC's C core with several addresses, and made-up ones.
 const AUTHORITIES: [&str; 10] = [
@@ -38,7 +38,7 @@ fn range(stream: u32, authority: &[u8]) -> Vec<u8> {
     fields.extend_from_slice(authority);
     fields.extend(literal("content-type", "application/grpc"));
     fields.extend(literal("te", "trailers"));
-    let range = RangeRequest { key: "k".into(), ..Default::default() };
+    let range = get_request("k");
     let message = http2::frame(&range.encode_to_vec());
     [frame(HEADERS, END_HEADERS, stream, &fields), frame(DATA, END_STREAM, stream, &message)].concat()
 }

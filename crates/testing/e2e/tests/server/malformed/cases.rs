@@ -9,6 +9,7 @@ use proto::etcdserverpb::{
 };
 use proto::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
 use proto::v3lockpb::{LockRequest, UnlockRequest};
+use testkit::{get_request, put_request};
 
 use super::schema::{Field, Kind, Method, Schema};
 use super::wire;
@@ -184,7 +185,7 @@ fn random(schema: &Schema, method: &Method, cases: &mut Vec<Case>) {
 
 /// A valid message of the type with this full name. Empty if the type needs no fields.
 pub fn valid_message(message: &str) -> Vec<u8> {
-    let range = || RangeRequest { key: "k".into(), ..Default::default() };
+    let range = || get_request("k");
     let leader = || LeaderKey { name: "e".into(), key: "e/7".into(), rev: 2, lease: 7 };
     match message.rsplit('.').next().expect("a name") {
         "LockRequest" => LockRequest { name: "l".into(), lease: 7 }.encode_to_vec(),
@@ -198,7 +199,7 @@ pub fn valid_message(message: &str) -> Vec<u8> {
         "ServerReflectionRequest" => wire::bytes(7, b"*"),
         "ExtensionRequest" => wire::bytes(1, b"etcdserverpb.PutRequest"),
         "RangeRequest" => range().encode_to_vec(),
-        "PutRequest" => PutRequest { key: "put".into(), value: "v".into(), ..Default::default() }.encode_to_vec(),
+        "PutRequest" => put_request("put", "v").encode_to_vec(),
         "DeleteRangeRequest" => DeleteRangeRequest { key: "gone".into(), ..Default::default() }.encode_to_vec(),
         "RequestOp" => RequestOp { request: Some(Request::RequestRange(range())) }.encode_to_vec(),
         "Compare" => Compare { key: "k".into(), ..Default::default() }.encode_to_vec(),

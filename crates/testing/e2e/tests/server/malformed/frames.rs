@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::path::PathBuf;
+use testkit::put_request;
 
 use bytes::Bytes;
 use flate2::write::GzEncoder;
@@ -30,7 +31,7 @@ struct Attempt {
 }
 
 fn put() -> Vec<u8> {
-    PutRequest { key: "\u{f8ff}frames".into(), value: "v".into(), ..Default::default() }.encode_to_vec()
+    put_request("\u{f8ff}frames", "v").encode_to_vec()
 }
 
 fn gzip(plain: &[u8]) -> Vec<u8> {

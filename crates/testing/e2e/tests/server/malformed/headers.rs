@@ -10,8 +10,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use super::member::start;
-use testkit::http2;
 use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, client_preface, frame, grpc_head, read};
+use testkit::{get_request, http2};
 
 /// Fields before the regular ones, fields after them, and whether the call is served.
 type HeaderCase = (&'static [(&'static str, &'static [u8])], &'static [(&'static str, &'static [u8])], bool);
@@ -51,7 +51,7 @@ fn indexed((name, value): &(&str, &[u8])) -> Vec<u8> {
 }
 
 fn range(stream: u32, front: &[u8], back: &[u8]) -> Vec<u8> {
-    let range = RangeRequest { key: "k".into(), ..Default::default() };
+    let range = get_request("k");
     let message = http2::frame(&range.encode_to_vec());
     let head = frame(HEADERS, END_HEADERS, stream, &[front, &grpc_head(path::RANGE), back].concat());
     [head, frame(DATA, END_STREAM, stream, &message)].concat()

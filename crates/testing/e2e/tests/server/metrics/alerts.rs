@@ -7,6 +7,7 @@ use proto::etcdserverpb::CompactionRequest;
 use quorate_client::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
+use testkit::relay::{Relay, pausing, unchanged};
 use testkit::{Cluster, ELECTIONS, Member, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
@@ -169,33 +170,12 @@ async fn slow_syncs_commits_and_requests(program: PathBuf) {
     assert!(window.exceeds("grpc_server_handling_seconds", PUT, "0.25").await);
 }
 
-/// Passes the connections of `listener` to `port`, and delays each response.
-async fn delay_responses(listener: TcpListener, port: u16) {
-    while let Ok((mut caller, _)) = listener.accept().await {
-        tokio::spawn(async move {
-            let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
-            let ((mut requests, mut to_caller), (mut responses, mut to_server)) = (caller.split(), server.split());
-            let delayed = async {
-                let mut bytes = vec![0; 1 << 16];
-                while let count @ 1.. = responses.read(&mut bytes).await? {
-                    tokio::time::sleep(Duration::from_millis(250)).await;
-                    to_caller.write_all(&bytes[..count]).await?;
-                }
-                Ok(())
-            };
-            tokio::select! {
-                ended = delayed => ended,
-                ended = copy(&mut requests, &mut to_server) => ended.map(drop),
-            }
-        });
-    }
-}
-
 async fn member_communication_slow(program: PathBuf) {
     let mut cluster = Cluster::plan_of("alerts", vec![program; 3], &[]);
-    let (slow, hidden) = (&mut cluster.members[0], cluster.ports.port(6));
-    slow.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{hidden}")]);
-    tokio::spawn(delay_responses(TcpListener::bind(("127.0.0.1", slow.peer_port)).await.unwrap(), hidden));
+    Relay::before_peer(&mut cluster.members[0], cluster.ports.port(6), async |mut connection| {
+        connection.filter(unchanged, pausing(Duration::from_millis(250))).await
+    })
+    .await;
     cluster.start_all();
     let (to, window) = (format!("To=\"{:x}\"", cluster.id(0).await), Window::open(&cluster.members[1]).await);
     let is_slow = async || window.exceeds("etcd_network_peer_round_trip_time_seconds", &to, "0.2048").await;

@@ -4,7 +4,7 @@ use super::page::Page;
 use super::rules;
 use proto::etcdserverpb::{AlarmRequest, PutRequest, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet};
-use testkit::{Cluster, http1};
+use testkit::{Cluster, get_request, http1, put_request};
 
 /// The families observed in etcd 3.7.
 const OBSERVED: &str = include_str!("families.txt");
@@ -51,10 +51,10 @@ async fn busy() -> Cluster {
     let leader = cluster.kill_for_snapshot(away).await;
     let client = cluster.members[leader].client();
     for number in 0..400 {
-        let put = PutRequest { key: format!("k{number}").into(), value: "v".into(), ..PutRequest::default() };
+        let put = put_request(format!("k{number}"), "v");
         client.put(put).await.expect("two of three are a majority");
     }
-    client.range(RangeRequest { key: "k1".into(), ..RangeRequest::default() }).await.expect("a range");
+    client.range(get_request("k1")).await.expect("a range");
     cluster.members[away].start();
     cluster.leader().await;
     cluster.members[away].logged("applied snapshot").await;

@@ -4,7 +4,7 @@ use super::page::Page;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use quorate_client::Error;
 use std::time::Duration;
-use testkit::{Cluster, ELECTIONS, until};
+use testkit::{Cluster, ELECTIONS, get_request, put_request, until};
 
 const FAILED: &str = "etcd_server_proposals_failed_total";
 
@@ -24,7 +24,7 @@ async fn proposals_whose_clients_time_out_count_as_failed() {
     // Once before the leader steps down, and once after.
     for time in 1..=2 {
         for _ in 0..3 {
-            let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+            let put = put_request("k", "");
             let error = client.put(put).await.expect_err("there is no majority");
             assert!(matches!(error, Error::Deadline { .. }), "{error:?}");
         }
@@ -34,7 +34,7 @@ async fn proposals_whose_clients_time_out_count_as_failed() {
         .await;
         until("the leader steps down", async || (member.status().await?.leader == 0).then_some(())).await;
     }
-    let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
+    let range = get_request("k");
     let error = client.range(range).await.expect_err("there is no majority");
     assert!(matches!(error, Error::Deadline { .. }), "{error:?}");
     until("no proposal is pending and the read is counted", async || {

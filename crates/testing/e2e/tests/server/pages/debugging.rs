@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::Read;
 use testkit::http1::get;
-use testkit::{Cluster, Member, until};
+use testkit::{Cluster, Member, get_request, put_request, until};
 
 #[tokio::test]
 async fn the_variables_are_those_of_this_process() {
@@ -49,7 +49,7 @@ async fn a_profile_names_functions() {
     let client = member.client();
     let load = async {
         loop {
-            let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
+            let range = get_request("a");
             client.range(range).await.expect("a range");
         }
     };
@@ -86,9 +86,9 @@ async fn slow_requests_are_logged_without_values() {
     let mut cluster = Cluster::start("slow-requests", 1, &flags).await;
     let member = &cluster.members[0];
     let client = member.client();
-    let put = PutRequest { key: "name".into(), value: "secret".into(), ..PutRequest::default() };
+    let put = put_request("name", "secret");
     client.put(put).await.expect("a put");
-    client.range(RangeRequest { key: "name".into(), ..RangeRequest::default() }).await.expect("a range");
+    client.range(get_request("name")).await.expect("a range");
     let stats = record(member, "request stats", "response type", "/etcdserverpb.KV/Put").await;
     assert_eq!(stats["level"], "warn");
     assert_eq!((&stats["request count"], &stats["response count"]), (&json!(1), &json!(0)));

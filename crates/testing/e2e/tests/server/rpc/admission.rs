@@ -13,7 +13,7 @@ use rustix::process::Signal;
 
 use crate::single::Single;
 use testkit::http2::{data, frame, grpc_request, messages};
-use testkit::{http1, in_time};
+use testkit::{http1, in_time, put_request};
 
 #[tokio::test]
 async fn the_api_version_may_be_any_utf8_text() {
@@ -67,7 +67,7 @@ async fn the_quota_is_enforced() {
     assert_eq!(again.alarms, alarms.alarms);
 
     // During the alarm, small writes are refused too. Reads and deletions are not.
-    let small = PutRequest { key: "small".into(), ..Default::default() };
+    let small = put_request("small", "");
     assert_eq!(client.refused(path::PUT, small.clone()).await, no_space);
     assert_eq!(client.refused(path::LEASE_GRANT, LeaseGrantRequest { id: 7, ttl: 600 }).await, no_space);
     let nested = RequestOp { request: Some(request_op::Request::RequestPut(put(0))) };

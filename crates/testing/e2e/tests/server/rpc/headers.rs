@@ -1,6 +1,7 @@
 //! The response header of each RPC.
 
 use std::path::PathBuf;
+use testkit::{get_request, put_request};
 
 use bytes::Bytes;
 use prost::Message;
@@ -23,9 +24,9 @@ async fn collect(member: &Single) -> Headers {
             response
         }};
     }
-    let put = PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
+    let put = put_request("k", "v");
     ask!(PutResponse, path::PUT, put.clone());
-    ask!(RangeResponse, path::RANGE, RangeRequest { key: "k".into(), ..Default::default() });
+    ask!(RangeResponse, path::RANGE, get_request("k"));
     let stale = RangeRequest { key: "k".into(), revision: 1, serializable: true, ..Default::default() };
     ask!(RangeResponse, path::RANGE, stale);
     let put = RequestOp { request: Some(request_op::Request::RequestPut(put)) };

@@ -7,12 +7,9 @@ use proto::etcdserverpb::{
     RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
 };
 use proto::methods::path;
+use testkit::{get_request, put_request};
 
 use crate::single::Single;
-
-fn put(key: &'static str, value: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), value: value.into(), ..Default::default() }
-}
 
 fn all() -> RangeRequest {
     RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() }
@@ -27,11 +24,11 @@ async fn put_range_delete_and_compact() {
     let member = Single::start().await;
     let mut client = member.grpc().await;
 
-    let made: PutResponse = client.unary(path::PUT, put("a", "1")).await;
+    let made: PutResponse = client.unary(path::PUT, put_request("a", "1")).await;
     let header = made.header.unwrap();
     assert_eq!(header.revision, 2);
     assert!(header.cluster_id != 0 && header.member_id != 0 && header.raft_term != 0);
-    let replaced: PutResponse = client.unary(path::PUT, PutRequest { prev_kv: true, ..put("a", "2") }).await;
+    let replaced: PutResponse = client.unary(path::PUT, PutRequest { prev_kv: true, ..put_request("a", "2") }).await;
     assert_eq!(replaced.prev_kv.unwrap().value, "1");
 
     for serializable in [false, true] {
@@ -59,7 +56,7 @@ async fn put_range_delete_and_compact() {
     let future_error = status("11", "etcdserver: mvcc: required revision is a future revision");
     assert_eq!(client.refused(path::RANGE, future).await, future_error);
     let nameless = status("3", "etcdserver: key is not provided");
-    assert_eq!(client.refused(path::PUT, put("", "x")).await, nameless);
+    assert_eq!(client.refused(path::PUT, put_request("", "x")).await, nameless);
     assert_eq!(client.refused(path::RANGE, RangeRequest::default()).await, nameless);
 }
 
@@ -68,7 +65,7 @@ async fn transactions_read_and_write() {
     let member = Single::start().await;
     let mut client = member.grpc().await;
     let op = |request| RequestOp { request: Some(request) };
-    let range = |key: &'static str| op(Request::RequestRange(RangeRequest { key: key.into(), ..Default::default() }));
+    let range = |key: &'static str| op(Request::RequestRange(get_request(key)));
     let absent = |key: &'static str| Compare {
         key: key.into(),
         target: 1,
@@ -77,7 +74,7 @@ async fn transactions_read_and_write() {
     };
     let request = TxnRequest {
         compare: vec![absent("x")],
-        success: vec![op(Request::RequestPut(put("x", "1"))), range("x")],
+        success: vec![op(Request::RequestPut(put_request("x", "1"))), range("x")],
         failure: vec![range("x")],
     };
     let first: TxnResponse = client.unary(path::TXN, request.clone()).await;
@@ -94,7 +91,7 @@ async fn transactions_read_and_write() {
     assert_eq!((read.header.unwrap().revision, read.responses.len()), (2, 2));
 
     let twice = TxnRequest {
-        success: vec![op(Request::RequestPut(put("x", "1"))), op(Request::RequestPut(put("x", "2")))],
+        success: vec![op(Request::RequestPut(put_request("x", "1"))), op(Request::RequestPut(put_request("x", "2")))],
         ..Default::default()
     };
     let duplicate = status("3", "etcdserver: duplicate key given in txn request");
@@ -109,7 +106,7 @@ async fn a_long_range_is_complete() {
     for batch in 0..30 {
         let one = |number: usize| {
             let key = format!("key-{:05}", batch * 100 + number);
-            let put = PutRequest { key: key.into(), value: vec![b'v'; 200].into(), ..Default::default() };
+            let put = put_request(key, vec![b'v'; 200]);
             RequestOp { request: Some(Request::RequestPut(put)) }
         };
         let request = TxnRequest { success: (0..100).map(one).collect(), ..Default::default() };
@@ -138,7 +135,7 @@ async fn a_range_is_counted_once() {
     let member = Single::start().await;
     let mut client = member.grpc().await;
     for key in ["a", "b", "c"] {
-        let request = PutRequest { value: vec![b'v'; 500_000].into(), ..put(key, "") };
+        let request = put_request(key, vec![b'v'; 500_000]);
         let _: PutResponse = client.unary(path::PUT, request).await;
     }
     let names = [
@@ -146,7 +143,7 @@ async fn a_range_is_counted_once() {
         "etcd_server_range_duration_seconds_count{success=\"true\"}",
         "etcd_server_request_duration_seconds_count{success=\"true\",type=\"Range\"}",
     ];
-    let one = RangeRequest { key: "a".into(), ..Default::default() };
+    let one = get_request("a");
     for (request, keys) in [(one, 1), (all(), 3)] {
         for serializable in [false, true] {
             let mut before = Vec::new();

@@ -12,8 +12,8 @@ use proto::health::{HealthCheckRequest, HealthCheckResponse, HealthListRequest, 
 use proto::methods::path;
 
 use crate::single::Single;
-use testkit::http1;
 use testkit::http2::{Reader, frame, messages};
+use testkit::{http1, put_request};
 
 fn grpc_status(code: &str, message: &str) -> (String, String) {
     (code.to_owned(), message.to_owned())
@@ -102,7 +102,7 @@ async fn a_member_reports_its_state() {
     let on = AlarmRequest { action: 1, member_id: header.member_id, alarm: 1 };
     let raised: AlarmResponse = client.unary(path::ALARM, on).await;
     assert_eq!((raised.alarms.len(), raised.alarms[0].alarm), (1, 1));
-    let put = PutRequest { key: "k".into(), ..Default::default() };
+    let put = put_request("k", "");
     let full = grpc_status("8", "etcdserver: mvcc: database space exceeded");
     assert_eq!(client.refused(path::PUT, put.clone()).await, full);
     let page = member.get("/health").await;

@@ -9,6 +9,7 @@ use proto::etcdserverpb::{
 use proto::methods::path;
 use proto::mvccpb::event::EventType;
 use proto::v3lockpb::{LockRequest, LockResponse};
+use testkit::put_request;
 
 use super::watch::Watching;
 use crate::single::Single;
@@ -16,7 +17,7 @@ use testkit::http2::{Client, frame};
 
 /// The number of leases in Keeper. The put ensures that Keeper has received all earlier changes.
 async fn leases(client: &mut Client) -> usize {
-    let _: PutResponse = client.unary(path::PUT, PutRequest { key: "heard".into(), ..Default::default() }).await;
+    let _: PutResponse = client.unary(path::PUT, put_request("heard", "")).await;
     let all: LeaseLeasesResponse = client.unary(path::LEASE_LEASES, LeaseLeasesRequest {}).await;
     all.leases.len()
 }

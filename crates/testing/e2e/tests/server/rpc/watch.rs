@@ -9,6 +9,7 @@ use proto::etcdserverpb::{
     WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use proto::methods::path;
+use testkit::put_request;
 
 use crate::single::Single;
 use testkit::http2::{Client, Reader, frame};
@@ -48,7 +49,7 @@ fn on(key: &'static str) -> WatchCreateRequest {
 }
 
 async fn put(client: &mut Client, key: &'static str, value: &'static str) -> i64 {
-    let request = PutRequest { key: key.into(), value: value.into(), ..Default::default() };
+    let request = put_request(key, value);
     let made: PutResponse = client.unary(path::PUT, request).await;
     made.header.unwrap().revision
 }
@@ -139,7 +140,7 @@ async fn a_slow_reader_loses_nothing() {
     let mut client = member.grpc().await;
     let mut revision = 0;
     for _ in 0..300 {
-        let request = PutRequest { key: "k".into(), value: vec![b'v'; 1000].into(), ..Default::default() };
+        let request = put_request("k", vec![b'v'; 1000]);
         let made: PutResponse = client.unary(path::PUT, request).await;
         revision = made.header.unwrap().revision;
     }

@@ -3,7 +3,7 @@
 use proto::etcdserverpb::PutRequest;
 use std::path::PathBuf;
 use testkit::certificates::Certificates;
-use testkit::{Cluster, Scratch, appears, etcd_3_5, etcd_3_7, our_program};
+use testkit::{Cluster, Scratch, appears, etcd_3_5, etcd_3_7, our_program, put_request};
 
 /// On a busy machine, the TLS handshakes of etcd 3.5.1 exceed the dial timeout, and each new attempt adds to its load.
 /// Rare heartbeats cause fewer attempts.
@@ -36,7 +36,7 @@ async fn works(mut cluster: Cluster) {
         }
         for number in 0..cluster.members.len() {
             let key = format!("round {round} through {number}");
-            let put = PutRequest { key: key.clone().into(), value: vec![7; 100_000].into(), ..PutRequest::default() };
+            let put = put_request(&key, vec![7; 100_000]);
             cluster.members[number].client().put(put).await.expect("a put");
             for member in &cluster.members {
                 appears(&member.client(), &key).await;

@@ -6,7 +6,7 @@ use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use testkit::Cluster;
+use testkit::{Cluster, get_request, put_request};
 
 const BITNAMI: &str = "bitnami/etcd/data";
 const BESIDE: &str = "starting without data, beside other data";
@@ -73,7 +73,7 @@ async fn bitnamis_volume_is_refused_until_its_data_directory_is_set() {
     let mut container = Container::new("overlooked-volume");
     container.set_data_dir(BITNAMI);
     container.0.start_first(1).await;
-    container.0.client().put(PutRequest { key: "route".into(), ..Default::default() }).await.unwrap();
+    container.0.client().put(put_request("route", "")).await.unwrap();
     container.0.members[0].terminate().await;
     container.0.members[0].environment.pop();
 
@@ -83,7 +83,7 @@ async fn bitnamis_volume_is_refused_until_its_data_directory_is_set() {
 
     container.set_data_dir(BITNAMI);
     container.0.start_first(1).await;
-    let found = container.0.client().range(RangeRequest { key: "route".into(), ..Default::default() }).await.unwrap();
+    let found = container.0.client().range(get_request("route")).await.unwrap();
     assert_eq!(found.count, 1);
 }
 

@@ -4,18 +4,14 @@ use super::{start, stored};
 use crate::single::Single;
 use futures_util::future::join_all;
 use proto::etcdserverpb::{AlarmRequest, DeleteRangeRequest, PutRequest, RangeRequest};
-use testkit::until;
 use testkit::v2::{self, succeed, wait};
-
-fn put(key: &str, value: &str) -> PutRequest {
-    PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() }
-}
+use testkit::{put_request, until};
 
 /// Writes a key of version 3 this many times.
 async fn overwrite(member: &Single, key: &str, count: usize) {
     let client = member.client();
     for _ in 0..count / 100 {
-        assert!(join_all((0..100).map(|_| client.put(put(key, "")))).await.iter().all(Result::is_ok));
+        assert!(join_all((0..100).map(|_| client.put(put_request(key, "")))).await.iter().all(Result::is_ok));
     }
 }
 
@@ -50,7 +46,7 @@ async fn the_stored_format_is_stable() {
 async fn other_values_below_the_prefix_are_keys() {
     let member = start(&[]).await;
     for (key, value) in [("keys/a", "dir text"), ("keys//b", ""), ("keys/c/orphan", ""), ("offset", "5000")] {
-        member.client().put(put(&format!("/quorate/v2/{key}"), value)).await.expect("a put");
+        member.client().put(put_request(&format!("/quorate/v2/{key}"), value)).await.expect("a put");
     }
     let listed = succeed(member.client_port, "GET /?recursive=true").await;
     let expected = serde_json::json!([{ "key": "/a", "value": "dir text", "modifiedIndex": 2, "createdIndex": 2 }]);
@@ -95,7 +91,7 @@ async fn a_ttl_ends_after_a_restart_and_during_the_nospace_alarm() {
 async fn keys_that_are_too_long_to_remove_do_not_stop_the_expiry_of_others() {
     let member = start(&["--max-request-bytes=2000"]).await;
     let client = member.client();
-    let expired = |number| client.put(put(&format!("/quorate/v2/keys/{number:01500}"), "file 0 0 set 1\n"));
+    let expired = |number| client.put(put_request(&format!("/quorate/v2/keys/{number:01500}"), "file 0 0 set 1\n"));
     assert!(join_all((0..520).map(expired)).await.iter().all(Result::is_ok));
     let mut events = wait(member.client_port, "/a?wait=true&stream=true").await;
     succeed(member.client_port, "PUT /a?ttl=0").await;
@@ -113,10 +109,10 @@ async fn only_a_cluster_of_v2_keys_without_compaction_flags_compacts_itself() {
     // Only the key `removal` remains of these.
     succeed(unused.client_port, "PUT /a").await;
     succeed(unused.client_port, "DELETE /a?prevIndex=2").await;
-    unused.client().put(put("key", &large)).await.expect("a put");
+    unused.client().put(put_request("key", &large)).await.expect("a put");
     overwrite(unused, "key", 1_200).await;
     unused.client().delete(DeleteRangeRequest { key: "key".into(), ..Default::default() }).await.expect("a deletion");
-    shared.client().put(put("key", "")).await.expect("a put");
+    shared.client().put(put_request("key", "")).await.expect("a put");
     for member in [shared, configured, only_v2] {
         succeed(member.client_port, &format!("PUT /large value={large}")).await;
         overwrite(member, "/quorate/v2/keys/a", 1_200).await;

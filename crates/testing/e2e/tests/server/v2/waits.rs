@@ -2,8 +2,8 @@
 
 use super::start;
 use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
-use testkit::until;
 use testkit::v2::{self, succeed, wait};
+use testkit::{put_request, until};
 
 #[tokio::test]
 async fn a_stream_has_one_event_for_each_change() {
@@ -139,11 +139,7 @@ async fn a_compacted_index_is_served_if_no_change_was_lost() {
         succeed(port, line).await;
     }
     // A sweep would remove the compacted records. It skips a segment that is mostly live, which this value ensures.
-    member
-        .client()
-        .put(PutRequest { key: "v3".into(), value: vec![7; 100_000].into(), ..PutRequest::default() })
-        .await
-        .expect("a put");
+    member.client().put(put_request("v3", vec![7; 100_000])).await.expect("a put");
     member.client().compact(CompactionRequest { revision: 7, physical: false }).await.expect("a compaction");
     succeed(port, "PUT /d/b").await;
     for query in ["/d?recursive=true&waitIndex=3", "/d/b?waitIndex=1", "/?recursive=true&waitIndex=6"] {
@@ -159,7 +155,7 @@ async fn a_write_of_version_3_to_a_directory_is_no_removal_of_its_content() {
     let member = start(&[]).await;
     let (port, client) = (member.client_port, member.client());
     succeed(port, "PUT /d/a").await;
-    let put = PutRequest { key: "/quorate/v2/keys/d".into(), value: "dir 0 0 expire 0\n".into(), ..Default::default() };
+    let put = put_request("/quorate/v2/keys/d", "dir 0 0 expire 0\n");
     client.put(put.clone()).await.expect("a put");
     client.delete(DeleteRangeRequest { key: put.key, ..Default::default() }).await.expect("a deletion");
     succeed(port, "PUT /d/a").await;
@@ -202,10 +198,7 @@ async fn a_wait_reads_a_limited_size_of_compacted_revisions() {
     succeed(port, "PUT /lock").await;
     // All records stay live, so no sweep removes one.
     for key in ["a", "b", "c", "d", "e"] {
-        client
-            .put(PutRequest { key: key.into(), value: vec![7; 1_000_000].into(), ..Default::default() })
-            .await
-            .expect("a put");
+        client.put(put_request(key, vec![7; 1_000_000])).await.expect("a put");
     }
     client.compact(CompactionRequest { revision: 7, physical: false }).await.expect("a compaction");
     succeed(port, "DELETE /lock").await;

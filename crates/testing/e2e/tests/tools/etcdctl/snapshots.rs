@@ -5,6 +5,8 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
+use testkit::relay::{CUT, Flow, PASS, Piece, Relay, unchanged};
+use tokio::runtime::Runtime;
 
 use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
 use testkit::{Scratch, command, etcd_3_7, poll};
@@ -146,49 +148,31 @@ fn stable_memory(pid: u32) -> usize {
     panic!("memory keeps growing: {last} kB")
 }
 
-/// Starts a proxy to a member. `change` can modify response bytes, and closes the connection by returning false.
-fn proxy(member: &Etcd, change: fn(&mut [u8], usize) -> bool) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let endpoint = listener.local_addr().expect("a local address").to_string();
-    let member = member.endpoint.clone();
-    // The thread runs until the test process exits.
-    std::thread::spawn(move || {
-        for client in listener.incoming().map_while(Result::ok) {
-            let server = TcpStream::connect(&member).expect("the member listens");
-            let (mut from_client, mut to_server) =
-                (client.try_clone().expect("a socket"), server.try_clone().expect("a socket"));
-            std::thread::spawn(move || std::io::copy(&mut from_client, &mut to_server));
-            std::thread::spawn(move || forward_responses(server, client, change));
-        }
+/// Starts a relay to a member. `change` gets each piece of a response with the bytes so far.
+fn proxy(member: &Etcd, change: fn(&mut [u8], usize) -> Flow) -> (Runtime, String) {
+    let runtime = Runtime::new().expect("a runtime starts");
+    let relay = Relay::start(0, member.cluster.members[0].client_port, move |mut connection| async move {
+        let mut passed = 0;
+        let respond = async move |piece: &mut Piece| {
+            passed += piece.bytes.len();
+            change(&mut piece.bytes, passed)
+        };
+        connection.filter(unchanged, respond).await
     });
-    endpoint
-}
-
-fn forward_responses(mut server: TcpStream, mut client: TcpStream, change: fn(&mut [u8], usize) -> bool) {
-    let (mut buffer, mut passed) = (vec![0; 65_536], 0);
-    while let Ok(count @ 1..) = server.read(&mut buffer) {
-        let bytes = &mut buffer[..count];
-        passed += count;
-        if !change(bytes, passed) || client.write_all(bytes).is_err() {
-            break;
-        }
-    }
-    // Also close the other direction.
-    for socket in [server, client] {
-        drop(socket.shutdown(Shutdown::Both));
-    }
+    let endpoint = runtime.block_on(relay).address.to_string();
+    (runtime, endpoint)
 }
 
 #[test]
 fn a_damaged_download_is_not_saved() {
     let member = member();
     let directory = Scratch::new("snapshots");
-    let endpoint = proxy(&member, |bytes, _| {
+    let (_runtime, endpoint) = proxy(&member, |bytes, _| {
         // Corrupt one byte per read, inside a value.
         if let Some(at) = bytes.windows(21).position(|window| window == b"quoratequoratequorate") {
             bytes[at + 10] = b'x';
         }
-        true
+        PASS
     });
     let damaged = save(&ours(), &endpoint, &directory.join("snapshot.db"));
     assert_eq!((damaged.text().as_str(), damaged.exit), ("", Some(5)));
@@ -203,7 +187,7 @@ fn a_damaged_download_is_not_saved() {
 fn a_lost_connection_leaves_nothing() {
     let member = member();
     let directory = Scratch::new("snapshots");
-    let endpoint = proxy(&member, |_, passed| passed < 10_000_000);
+    let (_runtime, endpoint) = proxy(&member, |_, passed| if passed < 10_000_000 { PASS } else { CUT });
     let file = directory.join("snapshot.db");
     fs::write(&file, "old").expect("a file");
     let lost = save(&ours(), &endpoint, &file);

@@ -2,23 +2,20 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::io;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
-use tokio::net::{TcpListener, TcpStream};
+use testkit::relay::{Connection, Relay};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 const LOGIN: &str = "user:right@password";
 const HEAD_LINES_MAX: usize = 20;
 
 /// Tunnels from one loopback port to another, until the test ends.
 pub async fn start(port: u16, server_port: u16) {
-    let listener = TcpListener::bind(("127.0.0.1", port)).await.expect("a reserved port");
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(serve(BufReader::new(stream), format!("127.0.0.1:{server_port}")));
-        }
-    });
+    Relay::start(port, server_port, move |connection| serve(connection, format!("127.0.0.1:{server_port}"))).await;
 }
 
-async fn serve(mut client: BufReader<TcpStream>, server: String) -> io::Result<()> {
+/// The client sends nothing more before the answer, so the buffer ends with the head.
+async fn serve(mut connection: Connection, server: String) -> io::Result<()> {
+    let mut client = BufReader::new(&mut connection.caller);
     let mut head = String::new();
     for _ in 0..HEAD_LINES_MAX {
         if client.read_line(&mut head).await? <= "\r\n".len() {
@@ -30,5 +27,5 @@ async fn serve(mut client: BufReader<TcpStream>, server: String) -> io::Result<(
         return client.write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n").await;
     }
     client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-    copy_bidirectional(&mut client, &mut TcpStream::connect(server).await?).await.map(drop)
+    connection.forward().await
 }

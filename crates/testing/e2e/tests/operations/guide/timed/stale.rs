@@ -1,11 +1,9 @@
 //! `snapshot save` warns or fails if the member may lack acknowledged writes.
-
-use crate::guide::put;
 use crate::inspect::relays::{Fault, behind_relays, sender};
 use rustix::process::Signal;
 use std::time::Duration;
 use testkit::manual::Page;
-use testkit::{Cluster, until};
+use testkit::{Cluster, put, until};
 
 const FAILED: &str = "FAILED";
 
@@ -95,7 +93,7 @@ async fn a_learner_that_lags() {
     start_with_learner(&mut cluster).await;
     assert_eq!(save(&page, 2).await, "");
     disk.hang(&cluster.members[1].data);
-    put(&cluster.members[0].client(), "key").await;
+    put(&cluster.members[0].client(), "key", "v").await;
     expect_cause(&page, 2, "is a learner, and lags behind its leader", true).await;
     cluster.members[0].pause();
     expect_cause(&page, 2, "it is a learner and the position of its leader is unknown", false).await;

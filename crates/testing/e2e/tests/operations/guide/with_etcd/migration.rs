@@ -1,11 +1,11 @@
 //! migration.md, and the advice during a migration, on clusters with TLS and users.
 
+use crate::guide::has;
 use crate::guide::secured;
-use crate::guide::{has, put};
 use crate::import::refused;
 use std::path::PathBuf;
 use testkit::manual::advised;
-use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program};
+use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, put};
 
 const V2_TLS: &str = "--ca-file ca.pem --cert-file client.pem --key-file client-key.pem";
 
@@ -23,7 +23,7 @@ async fn a_rollback_by_kubeadm_is_repaired() {
     page.run("mkdir kubeadm && cp -r m1 kubeadm").await;
     cluster.members[0].terminate().await;
     start_as(&mut cluster, our_program()).await;
-    put(&cluster.client(), "after the import").await;
+    put(&cluster.client(), "after the import", "v").await;
 
     for continues_with_etcd in [false, true] {
         let member = &mut cluster.members[0];
@@ -53,7 +53,7 @@ async fn a_rollback_after_an_export_keeps_the_writes_of_etcd() {
     cluster.members[0].terminate().await;
     page.run("cp -r m1 copy; etcdutl export --data-dir m1").await;
     start_as(&mut cluster, etcd_3_7("etcd")).await;
-    put(&cluster.client(), "after the export").await;
+    put(&cluster.client(), "after the export", "v").await;
     let member = &mut cluster.members[0];
     member.terminate().await;
     page.try_run("cp -r copy/member m1").await.expect_err("the database cannot be overwritten");
@@ -69,7 +69,7 @@ async fn a_rollback_after_an_export_keeps_the_writes_of_etcd() {
     assert!(has(&cluster.client(), "after the export").await);
 
     // Here, Quorate has the current data.
-    put(&cluster.client(), "after the import").await;
+    put(&cluster.client(), "after the import", "v").await;
     cluster.members[0].terminate().await;
     page.run("rm -r m1/member/snap/db; cp -r m1/member/before-import/{snap,wal} m1/member").await;
     page.run_at(&mut cluster.members[0], &page.commands("Files of both programs")[1]).await;

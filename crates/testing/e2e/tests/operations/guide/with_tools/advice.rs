@@ -1,10 +1,10 @@
 //! Runs the commands that a member and `etcdutl` advise, as printed, on clusters with TLS and users.
 
 use crate::guide::secured;
-use crate::guide::{configure, has, put, set};
+use crate::guide::{configure, has, set};
 use crate::import::refused;
 use testkit::manual::{self, Page, advised};
-use testkit::{Cluster, until};
+use testkit::{Cluster, put, until};
 
 /// Repeats a change of the members while the cluster counts as unhealthy.
 async fn change(page: &Page, command: &str) -> String {
@@ -26,7 +26,7 @@ async fn expect_data(cluster: &mut Cluster) {
 async fn a_member_that_is_lost_unknown_or_moved() {
     let (mut cluster, page) = secured::start(Cluster::plan("advice-members", 3, &[])).await;
     cluster.make_leader(0).await;
-    put(&cluster.client(), "before").await;
+    put(&cluster.client(), "before", "v").await;
     cluster.wait_for_membership().await;
     cluster.members[2].crash();
     page.run("rm -r m3").await;
@@ -55,7 +55,7 @@ async fn a_member_that_is_lost_unknown_or_moved() {
 #[tokio::test]
 async fn moving_the_log_and_exporting() {
     let (mut cluster, page) = secured::start(Cluster::plan("advice-files", 1, &[])).await;
-    put(&cluster.client(), "before").await;
+    put(&cluster.client(), "before", "v").await;
     let member = &mut cluster.members[0];
     member.terminate().await;
     page.run("mkdir -p 'the wal/log/@eaDir'").await;
@@ -135,7 +135,7 @@ async fn only_the_own_wal_dir_is_cleared() {
     let [own, other] = ["own", "other"].map(|name| cluster.directory.join(name).display().to_string());
     set(&mut cluster.members[0], "--wal-dir", &own);
     let (mut cluster, page) = secured::start(cluster).await;
-    put(&cluster.client(), "before").await;
+    put(&cluster.client(), "before", "v").await;
     let member = &mut cluster.members[0];
     member.terminate().await;
     page.run("mkdir other; touch {own,other}/0000000000000000-0000000000000000.wal").await;
@@ -151,7 +151,7 @@ async fn only_the_own_wal_dir_is_cleared() {
 #[tokio::test]
 async fn moved_and_linked_directories_and_the_note_of_the_guard() {
     let (mut cluster, page) = secured::start(Cluster::plan("advice-operands", 1, &[])).await;
-    put(&cluster.client(), "before").await;
+    put(&cluster.client(), "before", "v").await;
     let member = &mut cluster.members[0];
     page.run("mv m1 moved").await;
     let output = member.logged("`mv -T").await;

@@ -2,9 +2,9 @@
 
 use crate::archive::with_tools::s3::Bucket;
 use crate::guide::archive::{run, start, stored};
-use crate::guide::{put, secured};
-use testkit::Cluster;
+use crate::guide::secured;
 use testkit::manual::{self, Page};
+use testkit::{Cluster, put};
 
 #[tokio::test]
 async fn an_archive_is_encrypted() {
@@ -15,7 +15,7 @@ async fn an_archive_is_encrypted() {
     let (archiver, flag) =
         (page.commands("Start the archiver"), page.inline("Start the archiver", "--recipients-file"));
     let _archiver = start(&cluster, &page, &format!("{keys}{} {}", archiver[0].trim_end(), flag[0])).await;
-    stored(&page, "archive", put(&cluster.client(), "key").await).await;
+    stored(&page, "archive", put(&cluster.client(), "key", "v").await).await;
     run(&page, verify).await;
     let refusal = page.try_run("etcdutl archive verify archive").await.expect_err("the key is needed");
     assert!(refusal.contains("--identity"), "{refusal}");
@@ -32,7 +32,7 @@ async fn an_archive_is_stored_in_s3() {
     let _archiver = start(&cluster, &page, &block).await;
     let exported = block.split_whitespace().filter_map(|word| word.split_once('='));
     page.environment.extend(exported.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    stored(&page, "s3://backups/etcd", put(&cluster.client(), "key").await).await;
+    stored(&page, "s3://backups/etcd", put(&cluster.client(), "key", "v").await).await;
     page.run(&page.commands("Check the archive")[0].replace("/mnt/backup/etcd", "s3://backups/etcd")).await;
 }
 
@@ -46,5 +46,5 @@ async fn the_archiver_uses_the_variables_of_a_snapshot() {
         block.replace(&format!("10.0.0.{number}:2379"), &format!("https://10.0.0.{number}:2379"))
     });
     let _archiver = start(&cluster, &page, &(exports + &run)).await;
-    stored(&page, "archive", put(&cluster.client(), "key").await).await;
+    stored(&page, "archive", put(&cluster.client(), "key", "v").await).await;
 }

@@ -4,11 +4,11 @@
 
 use crate::archive::with_tools::s3::Bucket;
 use crate::guide::archive::{DIRECTORY, TIME, stored};
-use crate::guide::{clock_revision, has, put};
+use crate::guide::{clock_revision, has};
 use serde_json::Value;
 use testkit::certificates::client_tls;
 use testkit::manual::{self, Page};
-use testkit::{Cluster, Member, Ports, STABLE_ELECTION, new_directory, our_program, until};
+use testkit::{Cluster, Member, Ports, STABLE_ELECTION, new_directory, our_program, put, until};
 use tls::Pair;
 
 const LOCATION: &str = "s3://backups/etcd";
@@ -73,7 +73,7 @@ async fn a_lost_site_returns_to_a_time_then_at_new_addresses_and_then_without_it
     assert!(revision > seen);
     site.admin(site.block("Add an application").lines().next().expect("a command")).await;
     site.expect_state("cluster/app", "again", lease).await;
-    stored(&site.page, LOCATION, put(&site.cluster.client(), "third").await).await;
+    stored(&site.page, LOCATION, put(&site.cluster.client(), "third", "v").await).await;
 
     // All four histories are encrypted, intact, and within their retention.
     let listing = site.json(&format!("etcdutl archive list {LOCATION} -w json")).await.expect("a listing");
@@ -186,7 +186,7 @@ impl Site {
 
     /// Writes a key, and waits until the archive has it and the current users. Returns its revision.
     async fn archive(&self, key: &str) -> i64 {
-        let revision = put(&self.cluster.client(), key).await;
+        let revision = put(&self.cluster.client(), key, "v").await;
         let restore = format!("rm -f new.db; etcdutl archive restore {LOCATION} {IDENTITY} --output new.db -w json");
         until("the newest state has the key and the users", async || {
             let state = self.json(&restore).await?;

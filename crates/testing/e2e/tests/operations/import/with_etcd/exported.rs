@@ -5,7 +5,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::*;
 use std::path::PathBuf;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, command, v2};
+use testkit::{Cluster, command, put_request, v2};
 
 /// What a member must keep.
 async fn state(cluster: &Cluster) -> String {
@@ -28,7 +28,7 @@ async fn there_and_back(title: &str, real: PathBuf, release: &str) {
     cluster.start_all();
     cluster.leader().await;
     let client = cluster.client();
-    client.put(PutRequest { key: "first".into(), ..PutRequest::default() }).await.expect("a put");
+    client.put(put_request("first", "")).await.expect("a put");
     cluster.members[0].terminate().await;
     cluster.members[0].program = testkit::our_program();
     cluster.members[0].flags(&[v2::ENABLE]);
@@ -81,7 +81,7 @@ async fn to_3_7() {
 #[tokio::test]
 async fn etcd_exits_on_a_created_or_restored_directory() {
     let mut created = Cluster::start("guard-created", 1, &[]).await;
-    created.client().put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.expect("a put");
+    created.client().put(put_request("key", "")).await.expect("a put");
     let (backup, endpoint) = (created.directory.join("backup.db"), created.members[0].client_url());
     let mut etcdctl = command::new(testkit::ours("etcdctl"));
     command::succeed(etcdctl.args(["--endpoints", &endpoint, "snapshot", "save"]).arg(&backup), b"");

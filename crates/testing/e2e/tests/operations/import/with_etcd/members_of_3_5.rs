@@ -2,7 +2,7 @@
 
 use crate::import::{files, refused};
 use proto::etcdserverpb::{Member, MemberListRequest, PutRequest};
-use testkit::{Cluster, until};
+use testkit::{Cluster, put_request, until};
 
 async fn list(cluster: &Cluster, number: usize) -> Vec<Member> {
     let client = cluster.members[number].client();
@@ -78,7 +78,7 @@ async fn in_a_snapshot() {
 #[tokio::test]
 async fn after_a_forced_new_cluster() {
     let mut cluster = grown("members-forced", &[]).await;
-    cluster.client_of(&[0]).put(PutRequest { key: "key".into(), ..PutRequest::default() }).await.expect("a put");
+    cluster.client_of(&[0]).put(put_request("key", "")).await.expect("a put");
     // The database is then ahead of the commit index in the log.
     let database = cluster.members[0].data.join("member/snap/db");
     let has_key = async || std::fs::read(&database).ok()?.windows(5).any(|bytes| bytes == b"\x0a\x03key").then_some(());

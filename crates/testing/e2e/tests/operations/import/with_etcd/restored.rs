@@ -3,7 +3,7 @@
 use crate::import::restore;
 use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
 use std::path::{Path, PathBuf};
-use testkit::{Cluster, Scratch, command, in_time};
+use testkit::{Cluster, Scratch, command, get_request, in_time, put_request};
 
 /// Saves a backup of a temporary cluster with some keys. Returns the last revision.
 async fn backup(real: &Path, path: &Path) -> i64 {
@@ -13,7 +13,7 @@ async fn backup(real: &Path, path: &Path) -> i64 {
     let client = cluster.members[0].client();
     let mut revision = 0;
     for number in 0..30 {
-        let put = PutRequest { key: format!("key{}", number % 7).into(), value: "old".into(), ..PutRequest::default() };
+        let put = put_request(format!("key{}", number % 7), "old");
         revision = client.put(put).await.expect("a put").header.expect("a header").revision;
     }
     let endpoint = cluster.members[0].client_url();
@@ -39,7 +39,7 @@ async fn one_cluster(title: &str, members: &[(bool, bool)]) {
     cluster.leader().await;
     cluster.wait_until_consistent().await;
     let client = cluster.members[0].client();
-    let put = PutRequest { key: "new".into(), ..PutRequest::default() };
+    let put = put_request("new", "");
     assert_eq!(client.put(put).await.expect("a put").header.expect("a header").revision, revision + 1);
     cluster.wait_until_consistent().await;
     for member in &cluster.members {
@@ -90,7 +90,7 @@ async fn seen(title: &str, program: &Path, by: Option<&Path>, backup: &Path, rev
         let mut stream = client.watch_stream(create).await.expect("a stream");
         let first = in_time("a watch response", stream.recv()).await.expect("a response").expect("a response");
         let response = if first.created && !first.canceled {
-            let put = PutRequest { key: "key1".into(), ..PutRequest::default() };
+            let put = put_request("key1", "");
             client.put(put).await.expect("a put");
             in_time("a watch response", stream.recv()).await.expect("a response").expect("a response")
         } else {
@@ -103,7 +103,7 @@ async fn seen(title: &str, program: &Path, by: Option<&Path>, backup: &Path, rev
             response.events.len().min(1)
         ));
     }
-    let present = client.range(RangeRequest { key: "key1".into(), ..RangeRequest::default() }).await.expect("a range");
+    let present = client.range(get_request("key1")).await.expect("a range");
     seen.push(format!("{:?} {:?}", present.header.expect("a header").revision, present.kvs));
     seen
 }
