@@ -65,41 +65,21 @@ impl Plan {
     }
 
     pub(crate) fn of(mut catalog: Catalog, id: Option<&str>, retain: Option<Retain>, now: Time) -> Result<Plan, Error> {
-        let age = |_: &Timeline, time| now.since(time);
         let chosen = choose(&catalog, id, retain.is_some())?;
         let before = periods(&catalog, now);
-        for timeline in catalog.timelines.values_mut().filter(|it| chosen.contains(&it.id)) {
-            retain.into_iter().for_each(|retain| timeline.record.get_or_insert_default().set_retain(retain));
+        if let Some(retain) = retain {
+            for timeline in catalog.timelines.values_mut().filter(|it| chosen.contains(&it.id)) {
+                timeline.record.get_or_insert_default().set_retain(retain);
+            }
         }
         let after = periods(&catalog, now);
 
-        let all = catalog.heads();
-        let applied = |head: &Timeline| after[&head.id];
-        let is_one = ends(&catalog, &chosen) == 1;
-        // After the loss of a site, its last history looks abandoned too. A wrong clock or an empty cluster can make
-        // another one look more recent, so the highest revision of all, and of that one's cluster id, also stay unless
-        // they are named.
-        let restorable = || catalog.spans().map(|span| span.timeline);
-        let recent = restorable().filter(|it| it.active() <= now).max_by_key(|it| it.active());
-        let newest = recent.map(Timeline::active).unwrap_or_default();
-        let rank = |it: &&Timeline| (it.last_revision(), it.active());
-        let twins = || restorable().filter(|it| recent.is_some_and(|recent| recent.id.cluster == it.id.cluster));
-        let highest =
-            if id.is_none() || !is_one { [restorable().max_by_key(rank), twins().max_by_key(rank)] } else { [None; 2] };
-        let members = |head: &Timeline| catalog.timelines.values().filter(|it| head.includes(it)).collect::<Vec<_>>();
-        let is_left = |head: &Timeline| {
-            let silence = now.since(head.active());
-            let may_grow = head.may_grow(silence) || (head.records.is_empty() && silence < UNRECORDED_SILENCE);
-            let is_expired = applied(head).period().is_some_and(|period| silence >= period) && !may_grow;
-            let is_last = members(head).iter().any(|it| (newest..=now).contains(&it.active()));
-            chosen.contains(&head.id) && is_expired && !is_last && !highest.iter().flatten().any(|it| head.includes(it))
-        };
-        let is_abandoned = |head: &Timeline| all.iter().filter(|later| later.has_writes_of(head)).all(|it| is_left(it));
-
-        let mut expiry = Expiry::new(&catalog, None, &age, &|_| Relation::Linked);
-        let mut heads = all.clone();
-        let kept: Vec<&Timeline> = heads.iter().copied().filter(|head| !is_abandoned(head)).collect();
+        let is_named = id.is_some() && ends(&catalog, &chosen) == 1;
+        let kept = kept_heads(&catalog, &chosen, is_named, &after, now);
+        let mut heads = catalog.heads();
         heads.retain(|head| chosen.contains(&head.id));
+
+        let mut expiry = Expiry::new(&catalog, None, &|_, time| now.since(time), &|_| Relation::Linked);
         for timeline in catalog.timelines.values() {
             if !heads.iter().any(|head| head.includes(timeline)) {
                 expiry.0.remove(&timeline.id);
@@ -122,14 +102,15 @@ impl Plan {
         let limits: Vec<Name> = catalog.timelines.values().filter(is_chosen).filter_map(limit).collect();
 
         heads.sort_by_key(|head| head.active());
+        let members = |head: &Timeline| catalog.timelines.values().filter(|it| head.includes(it)).collect::<Vec<_>>();
         let history = |head: &Timeline| History {
             cluster: head.id.cluster,
             timeline: head.id.name.clone(),
             revision: members(head).iter().map(|it| it.last_revision()).max().unwrap_or(0),
             end: head.active(),
-            retain: applied(head),
+            retain: after[&head.id],
             is_shortened: members(head).into_iter().any(|it| limit(it).is_some()),
-            is_abandoned: is_abandoned(head),
+            is_abandoned: kept.iter().all(|it| it.id != head.id),
             bytes: members(head)
                 .into_iter()
                 .flat_map(Timeline::objects)
@@ -168,6 +149,40 @@ impl Plan {
         }
         deleted
     }
+}
+
+/// The heads that are not abandoned. `is_named` says that the operator has chosen exactly one history.
+fn kept_heads<'a>(
+    catalog: &'a Catalog,
+    chosen: &[TimelineId],
+    is_named: bool,
+    periods: &BTreeMap<TimelineId, Retain>,
+    now: Time,
+) -> Vec<&'a Timeline> {
+    let restorable = || catalog.spans().map(|span| span.timeline);
+    let recent = restorable().filter(|it| it.active() <= now).max_by_key(|it| it.active());
+    let newest = recent.map(Timeline::active).unwrap_or_default();
+
+    // After the loss of a site, its last history looks abandoned too. A wrong clock or an empty cluster can make another
+    // one look more recent, so the highest revision of all, and of that one's cluster id, also stay unless they are named.
+    let rank = |it: &&Timeline| (it.last_revision(), it.active());
+    let twins = restorable().filter(|it| recent.is_some_and(|recent| recent.id.cluster == it.id.cluster));
+    let highest = if is_named { [None; 2] } else { [restorable().max_by_key(rank), twins.max_by_key(rank)] };
+
+    let is_left = |head: &Timeline| {
+        let silence = now.since(head.active());
+        let may_grow = head.may_grow(silence) || (head.records.is_empty() && silence < UNRECORDED_SILENCE);
+        let is_expired = periods[&head.id].period().is_some_and(|period| silence >= period) && !may_grow;
+        let is_last = catalog.timelines.values().any(|it| head.includes(it) && (newest..=now).contains(&it.active()));
+        chosen.contains(&head.id) && is_expired && !is_last && !highest.iter().flatten().any(|it| head.includes(it))
+    };
+    let all = catalog.heads();
+    let mut kept = all.clone();
+    kept.retain(|head| !all.iter().filter(|later| later.has_writes_of(head)).all(|later| is_left(later)));
+
+    // An archive that could be restored must stay so.
+    assert!(recent.is_none_or(|recent| kept.iter().any(|head| head.includes(recent))), "the most recent state stays");
+    kept
 }
 
 /// The heads that `id` names, with the earlier ones of their histories, or else all.

@@ -86,6 +86,7 @@ pub async fn rotate(
             "--authority is for the first step, after any earlier rotation is finished".to_owned(),
         ));
     }
+
     let running = match Running::if_reachable(admin).await {
         Err(_) if checks == Checks::Skipped => None,
         running => running?,
@@ -100,30 +101,47 @@ pub async fn rotate(
     let rotation = match step {
         Step::Begin if is_in_progress => Rotation::InProgress,
         Step::Begin => {
-            let of_etcd = running.as_ref().map(Running::members_of_etcd).unwrap_or_default();
-            if !of_etcd.is_empty() && checks != Checks::Skipped {
-                return Err(Error::MembersOfEtcd(of_etcd));
-            } else if checks != Checks::Skipped && has_other_rotation(admin, running.as_ref())? {
-                return Err(Error::Outdated(admin.path.clone()));
+            if checks != Checks::Skipped {
+                check_begin(admin, running.as_ref())?;
             }
-            begin(admin, given, &folders, checks, warn).map(|()| Rotation::Begun)?
+            begin(admin, given, &folders, checks, warn)?;
+            Rotation::Begun
         }
         Step::Finish if is_in_progress => {
-            let survey = match checks {
-                Checks::Skipped => running.as_ref().map(|it| it.survey.clone()).unwrap_or_default(),
-                _ => check_members(admin, warn).await?,
-            };
-            match old_clients(admin, &survey)? {
-                users if users.is_empty() => {}
-                users if checks == Checks::Required => return Err(Error::OldClients(users)),
-                users => warn(Warning::ClientsCutOff(users)),
-            }
-            finish(admin, warn).map(|()| Rotation::Finished)?
+            check_finish(admin, running.as_ref(), checks, warn).await?;
+            finish(admin, warn)?;
+            Rotation::Finished
         }
         Step::Finish if has_begun => return Err(Error::RotationInterrupted),
         Step::Finish => Rotation::NotInProgress,
     };
     Ok((rotation, update::renew_folders(admin, folders, running.as_ref(), &Changes::default(), warn)?))
+}
+
+fn check_begin(admin: &Admin, running: Option<&Running>) -> Result<()> {
+    let of_etcd = running.map(Running::members_of_etcd).unwrap_or_default();
+    if !of_etcd.is_empty() {
+        return Err(Error::MembersOfEtcd(of_etcd));
+    }
+    if has_other_rotation(admin, running)? {
+        return Err(Error::Outdated(admin.path.clone()));
+    }
+    Ok(())
+}
+
+/// The last step cuts off each member and client that has missed the first.
+async fn check_finish(admin: &Admin, running: Option<&Running>, checks: Checks, warn: Warn<'_>) -> Result<()> {
+    let survey = match checks {
+        Checks::Skipped => running.map(|it| it.survey.clone()).unwrap_or_default(),
+        Checks::Required | Checks::MembersOnly => check_members(admin, warn).await?,
+    };
+
+    match old_clients(admin, &survey)? {
+        users if users.is_empty() => {}
+        users if checks == Checks::Required => return Err(Error::OldClients(users)),
+        users => warn(Warning::ClientsCutOff(users)),
+    }
+    Ok(())
 }
 
 /// Whether another copy of the admin folder has begun a rotation.
@@ -143,16 +161,24 @@ fn begin(admin: &Admin, mut given: Option<Issuer>, folders: &[Folder], checks: C
     let mut successors = Vec::new();
     for port in Port::BOTH {
         if !is_rotating(admin, port)? {
-            successors
-                .push((port, successor(admin, port, given.take_if(|_| port == Port::Client), folders, checks, warn)?));
+            let given = if port == Port::Client { given.take() } else { None };
+            successors.push((port, successor(admin, port, given, folders, checks, warn)?));
         }
     }
+
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     admin.copy_authorities(&admin.path.join(format!("previous/{}", now.as_millis())))?;
-    let write = |(port, new): &(Port, Issuer)| {
-        write_authority(&admin.path, *port, new, &new.added_to(admin.trusted(*port)?.as_bytes()))
-    };
-    successors.iter().try_for_each(write)
+
+    for (port, new) in successors {
+        let before = admin.trusted(port)?;
+        let after = new.added_to(before.as_bytes());
+
+        // Hosts and clients get their files in any order, so this step must end no trust.
+        let kept = authority_ids(after.as_bytes());
+        assert!(authority_ids(before.as_bytes()).iter().all(|id| kept.contains(id)), "all authorities stay trusted");
+        write_authority(&admin.path, port, &new, &after)?;
+    }
+    Ok(())
 }
 
 /// The next authority, if both steps can be taken with it.
@@ -175,22 +201,26 @@ fn successor(
         }
         None => generate(Some(&old))?,
     };
+
     if admin.previous(port).iter().chain([&old]).any(|it| it.is_trusted(new.added_to(b"").as_bytes())) {
         let reason = "old certificates would be valid for the new authority. It needs a new key, and must not be above an old one";
         return Err(Error::NotRotated(reason.to_owned()));
     }
+
     // With shared keys, clients got only the authorities that the members trust.
     let trusted = if port == Port::Client && !admin.has_shared_keys()? {
         admin.trusted_by_clients()?
     } else {
         admin.trusted(port)?
     };
+
     let mut refusal = None;
     for Folder { holder, names, .. } in folders.iter().filter(|folder| !folder.is_client()) {
         let issuer = issue::host_issuer(admin, &new, port, holder, names, LIFETIME_DEFAULT);
         let issuer = issuer.map_err(|error| Error::NotRotated(error.to_string()))?;
         refusal = refusal.or(issuer.check_trusted(&trusted).err());
     }
+
     match refusal {
         None => Ok(new),
         Some(error) if checks != Checks::Skipped => Err(Error::NotRotated(format!(
@@ -206,13 +236,16 @@ fn successor(
 }
 
 fn finish(admin: &Admin, warn: Warn<'_>) -> Result<()> {
-    Port::BOTH.into_iter().try_for_each(|port| {
+    for port in Port::BOTH {
         let (issuer, trusted) = finished(admin, port)?;
+        assert!(issuer.is_trusted(trusted.as_bytes()), "the new authority stays trusted");
+
         if authority_ids(trusted.as_bytes()).len() > 1 {
             warn(Warning::OtherAuthorities(trusted_file(&admin.path, port)));
         }
-        write_authority(&admin.path, port, &issuer, &trusted)
-    })
+        write_authority(&admin.path, port, &issuer, &trusted)?;
+    }
+    Ok(())
 }
 
 /// The issuer and the trusted authorities after the last step.
@@ -260,11 +293,13 @@ async fn check_members(admin: &Admin, warn: Warn<'_>) -> Result<Vec<MemberSurvey
     for url in new.iter().flat_map(|member| &member.peer_urls) {
         warn(Warning::NotStarted(url.clone()));
     }
+
     let authority = admin.issuer(Port::Client)?;
     let trusted = admin.path.join("new-ca.pem");
     files::write(&trusted, &authority.added_to(b""), files::PUBLIC)?;
     let checked = join_all(started.into_iter().map(|member| check_member(admin, member, &authority, &trusted))).await;
     fs::remove_file(&trusted).map_err(files::failed("remove", &trusted))?;
+
     let problems: Vec<String> = checked.iter().filter_map(|it| it.as_ref().err().cloned()).collect();
     if problems.is_empty() {
         Ok(checked.into_iter().flatten().flatten().collect())

@@ -98,10 +98,12 @@ fn run(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> Resu
             Ok(plan) => plan,
             Err(outcome) => return Ok(outcome),
         };
+
         if options.is_forced {
             // A forced start may drop writes that only the files of earlier repairs still have.
             aside::keep_all(disk)?;
         }
+
         let repaired = plan.lineage.clone();
         let result = execute(disk, plan, &options.store);
         if result.as_ref().is_err_and(Fault::is_full) {
@@ -122,6 +124,7 @@ fn decide(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> R
     if files::exists(disk, dirs::SETTING_ASIDE)? {
         set_aside(disk)?;
     }
+
     let mut evidence = match Evidence::read(disk) {
         // All files belonged to this member when the repair began. Its new segment looks stray if it loses its header.
         Err(fault) if fault.is_damage() && files::exists(disk, dirs::REPAIRING)? => {
@@ -132,10 +135,12 @@ fn decide(disk: &dyn Disk, options: &Options, image: Option<(Index, Term)>) -> R
         Err(fault) if fault.is_damage() => return Ok(Err(Outcome::NotDamage)),
         read => read?,
     };
+
     // The logs of an interrupted repair can look whole before the committed entries are applied again.
     if evidence.is_whole() && !files::exists(disk, dirs::REPAIRING)? {
         return Ok(Err(Outcome::NotDamage));
     }
+
     let settings = evidence.examine_replay(options);
     if let Some(position) = image {
         evidence.add_image(disk, position)?;
@@ -147,6 +152,7 @@ fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Re
     let Plan { kind, cause, has_damage, is_torn, log, prefix, commit, lineage, proof, accepted_members, dropped } =
         plan;
     crate::log::dropped::keep(disk, &dropped)?;
+
     // The next steps make the log look whole, so any doubt about its end must be recorded first.
     let was_flush = super::tail::before_repair(disk)?;
     if is_torn {
@@ -182,6 +188,7 @@ fn execute(disk: &dyn Disk, plan: Plan, settings: &store::Settings) -> Result<Re
     recovered.entries.retain(|entry| entry.index <= commit.max(recovered.hard_state.commit));
     force_new::apply(&mut store, &recovered.entries)?;
     let applied = store.sync()?;
+    assert!(recovered.entries.last().is_none_or(|last| last.index <= applied), "all committed entries are applied");
 
     // The next start would take a file without preallocated space for one that was cut.
     log.preallocate(crate::limits::LOG_SEGMENT_BYTES);
@@ -204,6 +211,7 @@ fn cut_store(disk: &dyn Disk, archive: &Archive, prefix: Option<&Prefix>, repair
         }
     }
     archive.take_if(disk, dirs::STORE, |name| Survey::is_after(prefix, name))?;
+
     let Some(prefix) = prefix else { return Ok(()) };
     let path = prefix.path(dirs::STORE);
     let file = disk.open(&path, OpenMode::ReadWrite).map_err(at(&path))?;

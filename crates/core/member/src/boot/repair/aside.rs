@@ -79,12 +79,15 @@ pub fn last_archive(disk: &dyn Disk) -> Result<Option<String>, Fault> {
 pub fn set_aside(disk: &dyn Disk) -> Result<String, Fault> {
     let contents = if files::exists(disk, dirs::SETTING_ASIDE)? { None } else { Some(Contents::read(disk)?) };
     let archive = begin(disk, dirs::SETTING_ASIDE, b"", contents.as_ref().and_then(Contents::proof_of_all).as_ref())?;
+
     DIRS.iter().try_for_each(|dir| archive.take(disk, dir))?;
     crate::boot::tail::forget(disk)?;
     crate::history::saved::forget(disk)?;
     files::remove(disk, dirs::KEYS_DIFFER)?;
+
     // The marker of this operation goes last, so that a start after a crash removes the others too.
     [dirs::STOPPED, dirs::REPAIRING, dirs::SETTING_ASIDE].iter().try_for_each(|marker| files::remove(disk, marker))?;
+
     // A member that rejoins repeatedly may never start with its data.
     if let Some(present) = contents.as_ref().and_then(Contents::intact_store) {
         prune(disk, present);
@@ -128,7 +131,10 @@ pub fn free_space(disk: &dyn Disk, repaired: &Lineage) -> Result<bool, Fault> {
 pub fn drop_store(disk: &dyn Disk, repaired: &Lineage) -> Result<bool, Fault> {
     let archive = Archive::last(disk, NAME)?;
     let may_drop = files::exists(disk, dirs::REPAIRING)? && is_redundant(disk, &archive, repaired);
-    if may_drop { archive.remove(disk, &[dirs::STORE]).map(|()| true) } else { Ok(false) }
+    if may_drop {
+        archive.remove(disk, &[dirs::STORE])?;
+    }
+    Ok(may_drop)
 }
 
 fn is_redundant(disk: &dyn Disk, archive: &Archive, present: &Lineage) -> bool {
@@ -140,7 +146,9 @@ fn delete_redundant(disk: &dyn Disk, present: &Lineage, spared: usize) -> Result
     let mut archives = Archive::all(disk, NAME)?;
     archives.truncate(archives.len().saturating_sub(spared));
     archives.retain(|archive| is_redundant(disk, archive, present));
+
     for archive in &archives {
+        // The proof goes last, so that the next call completes an interrupted deletion.
         archive.remove(disk, &DIRS)?;
         files::remove(disk, &archive.record())?;
         // A directory with other files remains.
@@ -154,6 +162,7 @@ pub fn copy(disk: &dyn Disk, archive: &Archive, path: &str, repaired: &Lineage) 
     let dir = disk::parent(path);
     let target = path.replacen(dir, &archive.places_of(dir)[0], 1);
     let from = LenientFile::new(disk.open(path, OpenMode::Read).map_err(at(path))?);
+
     let copied = files::create(disk, &target).and_then(|to| {
         let mut buffer = vec![0; COPY_BYTES];
         for offset in (0..from.len().map_err(at(path))?).step_by(COPY_BYTES) {
@@ -162,6 +171,7 @@ pub fn copy(disk: &dyn Disk, archive: &Archive, path: &str, repaired: &Lineage) 
         }
         to.sync().and_then(|()| disk.sync_dir(disk::parent(&target))).map_err(at(&target))
     });
+
     match copied {
         Err(fault) if fault.is_full() => {
             files::remove(disk, &target)?;

@@ -51,10 +51,12 @@ impl Suffix {
                 suffix.gap(hides);
             }
         })?;
-        match suffix.is_invalid {
-            true => Err(Fault::corrupt(dirs::LOG, format!("the entries in {} are out of order", dirs::LOG))),
-            false => Ok(suffix),
+        if suffix.is_invalid {
+            return Err(Fault::corrupt(dirs::LOG, format!("the entries in {} are out of order", dirs::LOG)));
         }
+
+        assert!(suffix.entries.last().is_none_or(|last| last.index == suffix.last()), "the entries are consecutive");
+        Ok(suffix)
     }
 
     pub fn last(&self) -> Index {
@@ -104,17 +106,21 @@ impl Suffix {
             Record::Identity(identity) => self.identity = Some(identity),
             Record::HardState(state) => (self.hard_state, self.has_vote) = (state, true),
             Record::Position { index, term } => {
-                match self.term_at(index) == Some(term) {
-                    true => self.entries.truncate((index - self.base) as usize),
-                    false => self.restart(index, Some(term)),
+                if self.term_at(index) == Some(term) {
+                    self.entries.truncate((index - self.base) as usize);
+                } else {
+                    self.restart(index, Some(term));
                 }
                 self.has_end = true;
             }
             Record::Entry(entry) => {
-                let (is_next, term) = (entry.index.checked_since(self.last()) == Some(1), self.term_at(self.last()));
+                let is_next = entry.index.checked_since(self.last()) == Some(1);
+                let term = self.term_at(self.last());
+
                 // Without a gap, the log never skips an index or goes back in terms. After one, both may be what it
                 // hides.
                 self.is_invalid |= entry.index == Index(0) || self.has_end && (!is_next || Some(entry.term) < term);
+
                 // Consecutive entries of one term come from one leader's log, whatever was written between them.
                 if !(is_next && (self.has_end || term == Some(entry.term))) {
                     self.restart(entry.index.saturating_sub(1), None);
@@ -130,6 +136,7 @@ impl Suffix {
             // The entries so far may be dropped below, but their marks are needed to refuse data of another history.
             self.earlier.extend(Some(self.lineage(self.reliable_commit())).filter(Lineage::has_marks));
         }
+
         match hides {
             // Exactly one entry is missing, so the end is still known, but the intact run begins after it.
             Hidden::Entry if self.has_end => self.restart(self.last().saturating_add(1), None),
