@@ -120,7 +120,7 @@ impl Endpoints {
         };
         let mut all = Vec::with_capacity(config.endpoints.len());
         for (endpoint, address) in config.endpoints.iter().zip(addresses) {
-            let tls = tls.clone().filter(|_| is_tls(&address));
+            let tls = if is_tls(&address) { tls.clone() } else { None };
             let mut dialer = Dialer::new(config, endpoint, address, tls)?;
             dialer.server = server.clone();
 

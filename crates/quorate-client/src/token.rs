@@ -57,7 +57,9 @@ impl Token {
 
     /// Marks the token as stale if it has caused this error. Returns the error.
     pub(crate) fn failed(&self, error: Error) -> Error {
-        if let Some(issued) = self.0.as_ref().filter(|_| is_any(&error, &STALE)) {
+        if let Some(issued) = self.0.as_ref()
+            && is_any(&error, &STALE)
+        {
             issued.is_stale.store(true, Ordering::Relaxed);
         }
         error

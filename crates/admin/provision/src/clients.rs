@@ -280,7 +280,9 @@ async fn grant(client: &Client, user: &str, password: Option<&str>, permission: 
         client.role_add(role).await?;
     }
     // Each change makes all JSON Web Tokens outdated, so none is repeated.
-    if let Some(permission) = permission.filter(|_| permissions.is_none_or(|granted| granted.is_empty())) {
+    if let Some(permission) = permission
+        && permissions.is_none_or(|granted| granted.is_empty())
+    {
         client.role_grant_permission(role, permission).await?;
     }
     if roles.is_none() {

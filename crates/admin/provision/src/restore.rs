@@ -234,7 +234,9 @@ impl<'a> Layout<'a> {
             warn(Warning::OnlyIdentity);
         }
 
-        if let Some(given) = settings.as_ref().and_then(given_retain).filter(|_| state.retain != Retain::Unknown) {
+        if let Some(given) = settings.as_ref().and_then(given_retain)
+            && state.retain != Retain::Unknown
+        {
             let is_same = match state.retain.period() {
                 Some(recorded) => period::parse(given) == Some(recorded),
                 None => given.eq_ignore_ascii_case("forever"),
@@ -362,7 +364,10 @@ impl<'a> Layout<'a> {
 
     /// Copies the folders of the applications. `users` are those of the restored cluster.
     fn copy_clients(&self, admin: &Admin, users: &[Vec<u8>], warn: Warn<'_>) -> Result<()> {
-        let Some(old) = self.admin.filter(|_| !self.is_rehearsal) else { return Ok(()) };
+        let Some(old) = self.admin else { return Ok(()) };
+        if self.is_rehearsal {
+            return Ok(());
+        }
         let (urls, ledger) = (admin.endpoints()?, admin.ledger()?);
         for Folder { path, holder, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
             if ledger.is_revoked(holder) {

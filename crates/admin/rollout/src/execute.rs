@@ -143,7 +143,7 @@ impl Run<'_, '_> {
             let host = self.host(number);
             let is_foreign = self.rollout.situation.presence(host) == Presence::Foreign;
             let retired = host.installed().and_then(|installed| installed.token.clone());
-            let retired = retired.filter(|_| is_foreign && self.rollout.situation.is_first_start());
+            let retired = if is_foreign && self.rollout.situation.is_first_start() { retired } else { None };
             let location = host.wanted().map(|wanted| wanted.location.clone());
 
             let moved: Vec<PathBuf> = self.call(number, Request::SetAside { location, retired })?;
@@ -157,13 +157,15 @@ impl Run<'_, '_> {
 
     /// Only a stopped member's log can be read. If one has changed since the recovery, all are started again.
     fn check_survivors(&mut self, stopped: &[usize]) -> Result<()> {
-        let replaced = self.rollout.situation.replaced.clone().filter(|_| self.rollout.situation.is_first_start());
+        let replaced =
+            if self.rollout.situation.is_first_start() { self.rollout.situation.replaced.clone() } else { None };
         let Some(recovery) = replaced.and_then(|replaced| replaced.recovery) else { return Ok(()) };
 
         let mut advanced = Vec::new();
         for &number in stopped {
             let has_data = self.host(number).installed().is_some_and(Installed::has_data);
-            if let Some(examined) = recovery.survivors.get(&self.host(number).address).filter(|_| has_data)
+            if let Some(examined) = recovery.survivors.get(&self.host(number).address)
+                && has_data
                 && self.call::<Position>(number, Request::Position)? != *examined
             {
                 advanced.push(self.host(number).name.clone());

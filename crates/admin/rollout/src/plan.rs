@@ -135,7 +135,8 @@ impl Plan {
             ));
         }
 
-        if let Some(failure) = health.archive_failure().filter(|_| self.in_turn.iter().any(|change| change.is_running))
+        if let Some(failure) = health.archive_failure()
+            && self.in_turn.iter().any(|change| change.is_running)
         {
             self.notes
                 .push(format!("an archiver fails, so a restart leaves a gap in the times of the archive: {failure}"));

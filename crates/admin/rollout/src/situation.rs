@@ -190,7 +190,7 @@ impl Situation {
 
     /// The installed member, if it is that of the host's folder.
     pub fn own<'a>(&self, host: &'a Host) -> Option<&'a Installed> {
-        host.installed().filter(|_| self.presence(host) == Presence::Own)
+        if self.presence(host) == Presence::Own { host.installed() } else { None }
     }
 
     /// The host's record, if it is about this cluster.

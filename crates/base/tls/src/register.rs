@@ -49,7 +49,9 @@ pub(crate) struct Admission {
 impl Admission {
     /// Fails after a revocation, which also wakes the `reader`.
     pub fn check(&self, reader: Option<&Waker>) -> io::Result<()> {
-        if let Some(waker) = reader.filter(|_| self.holder.is_some()) {
+        if let Some(waker) = reader
+            && self.holder.is_some()
+        {
             self.reader.register(waker);
         }
         match self.is_revoked.load(Ordering::Acquire) {

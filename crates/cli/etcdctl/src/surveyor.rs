@@ -94,7 +94,10 @@ impl Surveyor {
     pub async fn events(&self) -> EventList {
         let direct = inspect::events(&self.members, self.request.event_seconds);
         let relay = self.quorate().filter(|client| self.is_trusted(&client.endpoints()[0]));
-        let Some(relay) = relay.filter(|_| !direct.missing.is_empty()) else { return direct };
+        let Some(relay) = relay else { return direct };
+        if direct.missing.is_empty() {
+            return direct;
+        }
 
         let relayed = relay.survey(SurveyRequest { local: false, ..self.request.clone() }).await;
         relayed.ok().and_then(|it| it.events).filter(|it| it.missing.len() < direct.missing.len()).unwrap_or(direct)

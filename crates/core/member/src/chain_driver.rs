@@ -58,7 +58,9 @@ impl ChainDriver {
         if !reports.is_empty() {
             let (mine, mut members) = (view.chain(), view.roster().members());
             let has_all_names = members.len() > 0 && members.all(|member| !member.client_urls.is_empty());
-            if let Some((index, _)) = mine.links.first().filter(|_| has_all_names) {
+            if let Some((index, _)) = mine.links.first()
+                && has_all_names
+            {
                 self.published_at = self.published_at.min(*index);
             }
             reports.insert(self.me, mine);

@@ -223,7 +223,7 @@ impl Written {
             kv,
             sub: self.revision.sub,
             created: self.created,
-            previous: self.previous.filter(|_| !self.created),
+            previous: if self.created { None } else { self.previous },
         }
     }
 }

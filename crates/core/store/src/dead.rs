@@ -52,7 +52,7 @@ impl Search {
             };
             let IndexEntry { revision, tombstone, previous, size, .. } = found.entry;
             budget_bytes = budget_bytes.saturating_sub(CHANGE_BYTES);
-            let previous = previous.filter(|_| revision.main > self.after);
+            let previous = if revision.main > self.after { previous } else { None };
             dead.replaced.extend(previous.and_then(|previous| self.walk.log().find(previous)));
             if tombstone && revision.main < self.upto {
                 dead.deletions.push((found, self.walk.read(&found)?.change().kv_fields.key.to_vec()));

@@ -187,7 +187,9 @@ impl Hashes {
         let mut aborted = false;
         for cached in self.0.cached.iter().filter(|cached| cached.is_pinned()) {
             cached.is_unwanted.store(true, Ordering::Relaxed);
-            if let Some(mut progress) = cached.try_lock().filter(|_| cached.is_pinned()) {
+            if let Some(mut progress) = cached.try_lock()
+                && cached.is_pinned()
+            {
                 cached.complete(&mut progress, Progress::Aborted);
                 aborted = true;
             }

@@ -239,6 +239,6 @@ fn event_of(change: &Change<'_>) -> Event {
         kv,
         sub: change.revision.sub,
         created: change.kv_fields.version == 1,
-        previous: change.previous.filter(|_| change.kv_fields.version != 1),
+        previous: if change.kv_fields.version != 1 { change.previous } else { None },
     }
 }

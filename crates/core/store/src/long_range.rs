@@ -94,7 +94,10 @@ impl Sorted {
 
 /// The peak memory that [`LongRange::measure`] uses for sorting and for the KeyValues that it keeps, in bytes.
 pub(crate) fn sorted_bytes(context: &ReadContext<'_>, request: &RangeRequest) -> usize {
-    let Some(options) = Options::of(context, request).ok().filter(|_| !request.count_only) else { return 0 };
+    let Some(options) = Options::of(context, request).ok() else { return 0 };
+    if request.count_only {
+        return 0;
+    }
 
     let sorted = if options.by_key { 0 } else { sorted_max(context, request, &options) };
     sorted * SORTED_BYTES + kept_bytes_max(context, request, &options)
@@ -227,7 +230,9 @@ impl LongRange {
             bytes += delimited_len(KVS, size);
             largest = largest.max(if request.keys_only { size } else { version.size_bytes() });
 
-            if let Some(kv) = bare.filter(|_| bytes <= encoded_max) {
+            if let Some(kv) = bare
+                && bytes <= encoded_max
+            {
                 put_bytes(KVS, &kv.encode(), &mut encoded);
                 encoded_keys += 1;
                 key.clone_into(&mut last_encoded);

@@ -177,7 +177,10 @@ impl Iterator for Records {
     type Item = Result<Record, Fault>;
 
     fn next(&mut self) -> Option<Result<Record, Fault>> {
-        let found = self.walk.find(|found| self.survivors.contains(found)).filter(|_| !self.has_failed)?;
+        let found = self.walk.find(|found| self.survivors.contains(found))?;
+        if self.has_failed {
+            return None;
+        }
         Some(self.walk.read(&found).map(row_of).inspect_err(|_| self.has_failed = true))
     }
 }

@@ -337,7 +337,9 @@ impl Roster {
     pub fn apply(&mut self, command: &Command, learners_max: usize) -> Result<Change, Refusal> {
         self.check(command, learners_max).inspect_err(|refusal| self.note(command, refusal))?;
         let Command { kind, id, member, .. } = command;
-        if let Some(refused) = self.notes.forget(*id).filter(|_| command.promote) {
+        if let Some(refused) = self.notes.forget(*id)
+            && command.promote
+        {
             self.members.entry(*id).or_insert(refused);
         }
         match kind {

@@ -103,7 +103,7 @@ impl<'a> Write<'a> {
             Some(head) => self.context().lease_of(&head)?,
             None => request.lease,
         };
-        let record = reused.filter(|_| request.ignore_value);
+        let record = if request.ignore_value { reused } else { None };
         let record = record.map(|head| self.context().record(head.location, head.modified)).transpose()?;
         let value = record.as_ref().map_or(&request.value[..], |record| record.change().kv_fields.value);
         self.stats.put_bytes += (request.key.len() + value.len()) as u64;

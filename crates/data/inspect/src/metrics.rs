@@ -173,7 +173,10 @@ struct Sample<'a> {
 
 impl Sample<'_> {
     fn parse(line: &str) -> Option<Sample<'_>> {
-        let (series, value) = line.rsplit_once(' ').filter(|_| !line.starts_with('#'))?;
+        let (series, value) = line.rsplit_once(' ')?;
+        if line.starts_with('#') {
+            return None;
+        }
         let (name, labels) = series.split_once('{').unwrap_or((series, ""));
         Some(Sample { name, labels, value: value.parse().ok().filter(|value: &f64| value.is_finite())? })
     }

@@ -150,7 +150,9 @@ fn open(dir: &Path, locks: &mut Vec<(PathBuf, DirectoryLock)>, timeout: LockTime
     let is_set_aside =
         member.file_stem().is_some_and(|stem| stem == "damaged" || stem == member::migration::export::ARCHIVE);
     let mut disk = OsDisk::new(&root).map_err(Error::file("open", dir))?.with_directory("member", member.clone());
-    if let Some(folder) = member.file_name().filter(|_| is_set_aside) {
+    if let Some(folder) = member.file_name()
+        && is_set_aside
+    {
         // The files of a log on another file system are set aside inside its own directory.
         for (dir, part) in [(dirs::LOG, "log"), (dirs::STORE, "store")] {
             let beside = member.with_file_name(part).join(folder);

@@ -22,7 +22,10 @@ pub(super) fn kept_recipients(config: &Config) -> Vec<String> {
 
 /// A message, if only a replaced list has a retention. Applying it could delete backups, and so could ignoring it.
 pub(super) fn ambiguity(config: &Config) -> Option<String> {
-    let period = values(config, "--retain").last().filter(|_| !is_given(config, "retain"))?;
+    let period = values(config, "--retain").last()?;
+    if is_given(config, "retain") {
+        return None;
+    }
     Some(format!("archive-args is given several times, and the last lacks --retain={period}: join them into one list"))
 }
 

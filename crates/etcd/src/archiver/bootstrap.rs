@@ -14,7 +14,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A store that cannot be read stops only a cluster that would begin empty. It does not hold up a restored one.
 pub(crate) async fn check(config: &Config, cluster_id: u64, known: i64) -> Result<(), String> {
-    let Some(location) = config.archive_location.as_ref().filter(|_| !config.begin_anew) else { return Ok(()) };
+    let Some(location) = config.archive_location.as_ref() else { return Ok(()) };
+    if config.begin_anew {
+        return Ok(());
+    }
     // A higher revision is that of running peers.
     if config.archive_exclusive && known <= 1 {
         return check_unused(config)

@@ -44,7 +44,9 @@ pub fn check_initial_cluster(config: &Config, discovered: Option<&InitialCluster
     if !cluster.members.contains_key(&config.name) {
         return Err(StartError::Config(ClusterError::NameMissing(config.name.clone()).to_string()));
     }
-    if let Some(record) = cluster.warning().filter(|_| is_new) {
+    if let Some(record) = cluster.warning()
+        && is_new
+    {
         telemetry::logging::emit(&record);
     }
     Ok(())

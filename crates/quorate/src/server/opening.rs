@@ -35,7 +35,9 @@ pub(super) async fn open(
         let plan = starter.plan().await?;
 
         // The archive of a cluster that begins with a backup may have that very backup.
-        if let Some(revision) = plan.begins_at.filter(|_| config.initial_restore.is_none()) {
+        if let Some(revision) = plan.begins_at
+            && config.initial_restore.is_none()
+        {
             let checked = host.check_bootstrap(config, plan.identity.cluster_id, revision).await;
             checked.map_err(|reason| boot::behind_archive(config, &plan, &reason))?;
         }

@@ -89,7 +89,7 @@ impl Site {
     pub async fn answer(&self, request: Request<HttpBody>) -> Response<HttpBody> {
         let (mut head, body) = request.into_parts();
         let settings = self.handle.settings();
-        let console = self.console.as_ref().filter(|_| console::owns(head.uri.path()));
+        let console = if console::owns(head.uri.path()) { self.console.as_ref() } else { None };
 
         // Any website can make a browser send a request, with its certificate. The console has its own check.
         let is_guarded = self.client.has_certificate || (paths::is_api(head.uri.path()) && settings.cors != ["*"]);

@@ -121,7 +121,9 @@ impl Passwords {
             // Another request of the client may have been verified while this one was queued.
             let matches = digest.is_some_and(|digest| remembered.lock().recalls(key, &digest))
                 || low_priority::run(timeout(hash.cost), move || hash.matches(&password));
-            if let Some(digest) = digest.filter(|_| matches) {
+            if let Some(digest) = digest
+                && matches
+            {
                 remembered.lock().remember(key, digest);
             }
             // The failure counts even if the client no longer waits.

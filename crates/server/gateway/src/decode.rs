@@ -312,7 +312,10 @@ fn number(kind: &Kind, value: i128) -> Option<Value> {
 /// Parses a quoted number. The syntax is the same as for an unquoted one.
 fn quoted(text: &str) -> Option<i128> {
     let is_bare = !text.contains(|letter: char| letter.is_whitespace());
-    let number: serde_json::Number = serde_json::from_str(text).ok().filter(|_| is_bare)?;
+    let number: serde_json::Number = serde_json::from_str(text).ok()?;
+    if !is_bare {
+        return None;
+    }
     let whole_number = number.as_i64().map(i128::from).or_else(|| number.as_u64().map(i128::from));
     whole_number.or_else(|| float_to_integer(number.as_f64()?))
 }

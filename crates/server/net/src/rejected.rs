@@ -97,10 +97,14 @@ impl Rejections {
             Reason::Handshake(error) => error.kind() == io::ErrorKind::UnexpectedEof,
             Reason::NoTls | Reason::OnlyPlain => false,
         };
-        if let Some(address) = address.filter(|_| reason.is_about_tls()) {
+        if let Some(address) = address
+            && reason.is_about_tls()
+        {
             self.keep(address.ip().to_canonical(), reason.to_string());
         }
-        if let Some(audit) = self.audit.as_ref().filter(|_| reason.is_about_tls()) {
+        if let Some(audit) = self.audit.as_ref()
+            && reason.is_about_tls()
+        {
             let address = address.map(|address| address.ip().to_canonical());
             audit.entry(address, "tls", Name::Step("Handshake")).end(Verdict::Refused(reason.to_string()));
         }

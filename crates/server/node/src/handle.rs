@@ -320,7 +320,9 @@ impl Handle {
     pub async fn linearizable_unless_diverted(&self, gives_up: bool) -> Result<(), Error> {
         let started = Instant::now();
         while !self.read_round(Round::Read, started).await? {
-            if let Some(diversion) = self.diversion().filter(|_| gives_up) {
+            if let Some(diversion) = self.diversion()
+                && gives_up
+            {
                 return Err(diversion.into());
             }
         }

@@ -429,7 +429,7 @@ impl Remote {
     /// The same, if TLS caused it.
     pub fn tls_error(&self) -> Option<String> {
         let active = self.active.lock();
-        active.last_error.clone().filter(|_| active.is_tls_mismatch)
+        if active.is_tls_mismatch { active.last_error.clone() } else { None }
     }
 
     pub fn add_task(&self, task: AbortHandle) {

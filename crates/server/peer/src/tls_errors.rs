@@ -30,7 +30,9 @@ pub(super) async fn incoming(transport: &Transport) -> BTreeMap<MemberId, String
     let mut lookups = JoinSet::new();
     for (&id, remote) in &transport.remotes.load().members {
         let rejected = rejections(transport, remote);
-        if let Some(url) = remote.url().filter(|_| !rejected.is_empty()) {
+        if let Some(url) = remote.url()
+            && !rejected.is_empty()
+        {
             lookups.spawn(async move { Some((id, rejection_of(&url, rejected).await?)) });
         }
     }

@@ -95,7 +95,10 @@ impl<'a> Credentials<'a> {
 /// The user and the password of Basic authentication.
 fn basic(header: &[u8]) -> Option<(String, String)> {
     let (scheme, encoded) = header.split_at_checked("Basic ".len())?;
-    let decoded = BASE64_STANDARD.decode(encoded).ok().filter(|_| scheme.eq_ignore_ascii_case(b"Basic "))?;
+    let decoded = BASE64_STANDARD.decode(encoded).ok()?;
+    if !scheme.eq_ignore_ascii_case(b"Basic ") {
+        return None;
+    }
     let (user, password) = std::str::from_utf8(&decoded).ok()?.split_once(':')?;
     Some((user.to_owned(), password.to_owned()))
 }

@@ -135,7 +135,10 @@ async fn compact(handle: Handle) {
         let history = History { revision, compacted, keys, since_compaction: changed.elapsed(), is_space_short };
         let may_compact = has_only_v2 && handle.leads() && serving::check(&handle, &view).is_ok();
         drop(view);
-        let Some(revision) = history.due().filter(|_| may_compact) else { continue };
+        let Some(revision) = history.due() else { continue };
+        if !may_compact {
+            continue;
+        }
         let compaction = Some(CompactionRequest { revision, physical: false });
         match handle
             .propose(InternalRaftRequest { header: Some(Caller::root().header()), compaction, ..Default::default() })

@@ -361,7 +361,9 @@ fn run_load(matches: &ArgMatches) -> Result<bool> {
     let kind = Kind::named(&get::<String>(matches, "kind")).expect("clap has validated the kind");
     let keyspace = Rc::new(Keyspace::new(number(matches, "keys"), number(matches, "value-bytes")));
     let (connections, in_flight) = (number(matches, "connections"), number(matches, "in-flight"));
-    if let Some(kind) = kind.needs().filter(|_| !matches.get_flag("no-fill")) {
+    if let Some(kind) = kind.needs()
+        && !matches.get_flag("no-fill")
+    {
         let fill = Load::fill(kind, keyspace.len() as u64);
         let outcome = load::run(&endpoints[..1], &keyspace, &fill).context("filling")?;
         ensure!(outcome.failures.is_empty(), "filling failed: {:?}", outcome.failures);

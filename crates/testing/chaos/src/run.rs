@@ -150,7 +150,9 @@ impl<'a> Round<'a> {
         faults.flush()?;
         let model = self.check_history(load, &injected, healthy_after, &mut findings);
         // An invalid history has no state to compare with.
-        if let Some(taken) = taken.filter(|_| findings.violations.is_empty()) {
+        if let Some(taken) = taken
+            && findings.violations.is_empty()
+        {
             let starts = &self.history.starts;
             findings.add(backup::check(&mut self.setup, self.program, self.directory, taken, starts, &model)?);
         }

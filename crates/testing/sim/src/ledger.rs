@@ -144,7 +144,9 @@ impl Condition {
 
     /// Returns whether the condition is active, and records an effect if so.
     pub fn record_effect(&self, ledger: &mut Ledger, now: Micros) -> bool {
-        if let Some(by) = self.by.filter(|_| self.is_active(now)) {
+        if let Some(by) = self.by
+            && self.is_active(now)
+        {
             ledger.record_effect(by, now);
         }
         self.is_active(now)
@@ -152,7 +154,9 @@ impl Condition {
 
     /// Like [`Condition::record_effect`], but the effect lasts until the condition ends.
     pub fn record_blocking(&self, ledger: &mut Ledger, now: Micros) -> bool {
-        if let Some(by) = self.by.filter(|_| self.is_active(now)) {
+        if let Some(by) = self.by
+            && self.is_active(now)
+        {
             ledger.record_effect(by, now);
             ledger.record_effect(by, self.until);
         }

@@ -58,7 +58,9 @@ impl Archive {
                 }
             }
 
-            if let Some(why) = locked.filter(|_| verified.snapshots == 0) {
+            if let Some(why) = locked
+                && verified.snapshots == 0
+            {
                 return Err(Error::Key(why));
             } else if verified.snapshots == 0 && verified.problems.is_empty() {
                 verified.problems.push("the archive has no complete snapshot".to_owned());

@@ -156,7 +156,9 @@ impl Archive {
                 collector = blocking(move || collector.add_snapshot(&rows).map(|()| collector)).await?;
             }
         }
-        if let Some(other) = unconnected.filter(|_| !collector.is_full_above(collector.floor)) {
+        if let Some(other) = unconnected
+            && !collector.is_full_above(collector.floor)
+        {
             point.warnings.push(format!(
                 "an earlier timeline is not shown, because a gap, a restore or its cluster id separates it from this \
                  one. To read it, add --timeline {}",

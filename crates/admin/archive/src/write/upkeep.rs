@@ -91,7 +91,10 @@ impl Upkeep<'_> {
 
     /// Records that the timeline has ended.
     pub async fn close(mut self) {
-        let Some(followed) = self.context.position().followed.clone().filter(|_| self.record.since > 0) else { return };
+        let Some(followed) = self.context.position().followed.clone() else { return };
+        if self.record.since <= 0 {
+            return;
+        }
         self.describe(&followed);
         self.record.heartbeat = 0;
         drop(timeout(CLOSE_TIMEOUT, self.store(&followed.timeline)).await);

@@ -77,7 +77,7 @@ async fn changes(revisions: &mut Revisions<'_>, mut after: i64, mut to: i64) -> 
                 after = after.max(page.oldest_revision);
             }
             // A page can end within a revision, so the next one repeats that revision.
-            let oldest = page.versions.last().filter(|_| page.has_more);
+            let oldest = if page.has_more { page.versions.last() } else { None };
             to = oldest.map_or(after, |it| it.kv.mod_revision.min(to - 1));
             for version in page.versions {
                 if version.time.is_some_and(|time| end.get_or_insert(time).since(time) > AGE_MAX) {

@@ -32,7 +32,9 @@ impl Stored {
             let (resource, name, decoded) = (resource.to_owned(), name.to_owned(), k8s::decode(&kv.value));
             let (encryption, mut json) = (encryption_of(&decoded), json_of(&decoded));
             remove(json.get_mut("metadata"), &["managedFields"]);
-            if let Some(object) = json.as_object_mut().filter(|_| !EXAMINED.contains(&resource.as_str())) {
+            if let Some(object) = json.as_object_mut()
+                && !EXAMINED.contains(&resource.as_str())
+            {
                 object.retain(|name, _| matches!(name.as_str(), "apiVersion" | "kind" | "metadata"));
             }
             // Another cluster may have its prefix below this one.

@@ -164,7 +164,10 @@ fn try_directory(path: &Path, account: Option<Account>) -> Result<()> {
     };
     // `prepare` gives an empty directory of root to the member.
     let is_empty = std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none());
-    let Some(account) = account.filter(|_| !(is_empty && found.uid() == 0)) else { return Ok(()) };
+    let Some(account) = account else { return Ok(()) };
+    if is_empty && found.uid() == 0 {
+        return Ok(());
+    }
 
     let written = account.act(|| tempfile::tempfile_in(path).map(drop).map_err(failed("write in", path)));
     written.map_err(|_| {

@@ -107,7 +107,7 @@ fn has_quorum(found: &Found) -> bool {
 fn objection(situation: &Situation, host: &Host, found: &Found) -> Option<String> {
     let installed = host.installed()?;
     let place = installed.location.display();
-    let replaced = situation.replaced.as_ref().filter(|_| situation.is_first_start());
+    let replaced = if situation.is_first_start() { situation.replaced.as_ref() } else { None };
     let is_source = replaced.is_some_and(|it| it.token.is_some() && it.token == installed.token);
     let is_original =
         is_source || replaced.is_some_and(|it| it.hosts.iter().any(|former| former.address == host.address));

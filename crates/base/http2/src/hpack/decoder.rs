@@ -46,7 +46,10 @@ impl Decoder {
                 fields.push(name, value, class, bytes_max);
             } else if first & 0xe0 == 0x20 {
                 // A size update is allowed only before the first field.
-                let capacity = integer(&mut block, 5).filter(|_| fields.size_bytes() == 0)?;
+                let capacity = integer(&mut block, 5)?;
+                if fields.size_bytes() != 0 {
+                    return None;
+                }
                 self.capacity_bytes = Some(capacity).filter(|capacity| *capacity <= CAPACITY_BYTES)?;
                 self.evict();
             } else {

@@ -188,7 +188,10 @@ impl Stream {
     /// Sends the next part of the body, or the end. Some parts are queued without a turn.
     fn send(&mut self, id: StreamId, connection: &mut Connection, trailers: Prepared, rng: &mut Rng) {
         let Exchange { ours, reset, .. } = &*self.exchange;
-        let Some(unsent) = self.unsent.as_mut().filter(|_| !self.awaits_turn) else { return };
+        let Some(unsent) = self.unsent.as_mut() else { return };
+        if self.awaits_turn {
+            return;
+        }
         if *reset == Reset::Ours && unsent.len() <= ours.body.len() / 2 {
             self.unsent = None;
             return connection.reset(id, Reason::INTERNAL_ERROR);

@@ -51,7 +51,10 @@ type Valid = HashMap<Id, HashSet<Id>>;
 
 /// The policies that are still valid after a certificate with `policies`.
 fn next(valid: Option<Valid>, policies: &Policies, any_counts: bool) -> Option<Valid> {
-    let valid = valid.filter(|_| !policies.listed.is_empty())?;
+    let valid = valid?;
+    if policies.listed.is_empty() {
+        return None;
+    }
     let expected: HashSet<&Id> = valid.values().flatten().collect();
     let accepts_all = valid.contains_key(ANY);
     let named = policies.listed.iter().filter(|id| *id != ANY && (accepts_all || expected.contains(id)));

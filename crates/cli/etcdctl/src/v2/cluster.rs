@@ -101,7 +101,7 @@ impl Cluster {
                 ));
             }
             let is_known = self.endpoints.iter().any(|known| known.origin() == endpoint.origin());
-            let credentials = self.credentials.as_ref().filter(|_| is_known);
+            let credentials = if is_known { self.credentials.as_ref() } else { None };
             let response =
                 endpoint.send(&request, credentials, self.header_timeout.filter(|_| !request.is_wait)).await?;
             if response.status / 100 != 3 {

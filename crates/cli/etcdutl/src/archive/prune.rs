@@ -52,7 +52,9 @@ pub async fn run(location: &str, matches: &ArgMatches, format: Format) -> Result
         let titles = vec!["last written", "revision", "retention", "to remove", "cluster", "timeline"];
         let table = listing(format, Table { titles, rows: plan.histories.iter().map(row).collect() }, Names::Last);
         out::write((table + if objects == 0 { "Nothing has expired.\n" } else { "" }).as_bytes())?;
-        if let Some(retain) = retain.filter(|_| shortens) {
+        if let Some(retain) = retain
+            && shortens
+        {
             out::line(&format!("This shortens the retention of the present states to {retain} for good."))?;
         }
     } else {

@@ -177,7 +177,9 @@ async fn choose(
         return Ok(newest(location));
     };
 
-    if let Some(location) = archive.filter(|_| !FROM.is_given(matches)) {
+    if let Some(location) = archive
+        && !FROM.is_given(matches)
+    {
         let archived = archived_revision(&location, survivors.cluster_id, matches).await.map_err(|reason| {
             Failure::new(
                 Exit::Error,

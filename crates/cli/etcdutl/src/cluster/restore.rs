@@ -169,7 +169,9 @@ async fn read(source: &Source, mut options: Options, matches: &ArgMatches) -> Re
         Box::pin(opened.restore(source.target, fallback_ttl(matches)?)).await.map_err(failure::of_archive)?;
 
     // A snapshot only lets the id be guessed.
-    if let Some(cluster) = source.cluster_id.filter(|_| file.is_none()) {
+    if let Some(cluster) = source.cluster_id
+        && file.is_none()
+    {
         state.parent = Parent { cluster, founder: cluster, ..state.parent };
     }
     Ok((state, file))

@@ -52,7 +52,7 @@ impl Pacer {
         let Some(round) = self.round.take_if(|round| round.last <= finished) else { return };
         let took = now.saturating_sub(round.started);
         if now >= self.period_ends {
-            let previous = self.shortest[0].filter(|_| now < self.period_ends + PERIOD);
+            let previous = if now < self.period_ends + PERIOD { self.shortest[0] } else { None };
             (self.shortest, self.period_ends) = ([None, previous], now + PERIOD);
         }
         self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));

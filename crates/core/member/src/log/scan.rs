@@ -127,7 +127,9 @@ pub(crate) fn scan_end(disk: &dyn Disk, dir: &str) -> Result<End, Fault> {
             disk::Scanned::Gap(gap) if gap.lost == Lost::Nothing => {}
             disk::Scanned::Gap(gap) => {
                 end = gap.end;
-                last = last.filter(|_| matches!(hidden(gap.lost), Hidden::Nothing | Hidden::HardState));
+                if !matches!(hidden(gap.lost), Hidden::Nothing | Hidden::HardState) {
+                    last = None;
+                }
             }
         }
     }

@@ -95,7 +95,7 @@ impl Source {
         check_log(&database, (applied, term), commit, &entries)?;
 
         let is_complete = from == applied || history.first().is_some_and(|first| first.index <= from + 1);
-        let base = base.filter(|_| is_complete);
+        let base = if is_complete { base } else { None };
         let has_base = base.is_some();
         let mut v2_store = base.map(|(_, store)| store).unwrap_or_default();
         // etcd 3.5 allows one learner. Later versions have the flag, and their database shows what it has allowed.

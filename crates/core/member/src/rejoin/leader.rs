@@ -160,7 +160,9 @@ fn check_removal(roster: &Roster, leader: &Leader, old: &Member) -> Result<(), R
     } else if running.count() <= voters.len() / 2 {
         // The removal is committed by the present voters, among which the lost member still counts.
         Err(Refusal::NoQuorum)
-    } else if let Some(other) = unfinished(roster).next().filter(|_| !old.is_learner) {
+    } else if let Some(other) = unfinished(roster).next()
+        && !old.is_learner
+    {
         // A lost learner does not wait: it changes no quorum, and the replacement in progress may be its own.
         Err(Refusal::Busy(other.id))
     } else if learners.len() - usize::from(old.is_learner) >= leader.learners_max {

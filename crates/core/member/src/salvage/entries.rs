@@ -131,7 +131,9 @@ impl<'a> Entries<'a> {
         }
         self.commit = self.commit.max(commit).max(tail.stopped.unwrap_or(Index(0)));
         // A stop proves nothing about entries that were lost before the last start.
-        tail.stopped = tail.stopped.filter(|_| !is_unsettled);
+        if is_unsettled {
+            tail.stopped = None;
+        }
         self.tails.push(tail);
         self.check_clusters()?;
         conflict.map_or(Ok(()), |(other, index)| Err(self.diverged([Some(other), Some(number)], index)))

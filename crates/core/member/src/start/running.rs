@@ -45,7 +45,10 @@ pub fn may_return(flags: &Flags, own: Identity, survey: &Survey) -> Return {
 pub fn listed_elsewhere(flags: &Flags, own: Identity, roster: &Roster, survey: &Survey) -> Option<Elsewhere> {
     if own.member_id == identity::member_id(&flags.advertised_urls, &flags.token, None) {
         let longer = survey.peers.iter().find(|peer| rejoin::is_outgrown(roster, &peer.members));
-        if let Some(peer) = longer.filter(|_| flags.is_strict && survey.is_blank()) {
+        if let Some(peer) = longer
+            && flags.is_strict
+            && survey.is_blank()
+        {
             return Some(Elsewhere::LongerList(peer.url.clone()));
         }
 

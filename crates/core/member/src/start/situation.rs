@@ -31,7 +31,7 @@ impl<'a> Situation<'a> {
             assert!(flags.initial.is_some(), "an empty member is refused earlier if its initial cluster is invalid");
         }
 
-        let joined = flags.initial.as_ref().filter(|_| local.is_empty() && flags.joins);
+        let joined = if local.is_empty() && flags.joins { flags.initial.as_ref() } else { None };
         let join = joined.map(|initial| join::check(flags, initial, survey));
         Situation { flags, local, survey, place: Place::of(flags, local, survey), join }
     }
@@ -43,7 +43,10 @@ impl<'a> Situation<'a> {
 
     /// The initial cluster, if this member is about to begin it, or has begun it in an incomplete first start.
     pub fn founded(&self) -> Option<&'a InitialCluster> {
-        let initial = self.flags.initial.as_ref().filter(|_| !self.flags.joins && self.displaced().is_none())?;
+        let initial = self.flags.initial.as_ref()?;
+        if self.flags.joins || self.displaced().is_some() {
+            return None;
+        }
 
         let is_founder = match &self.local.files {
             Files::Empty | Files::SetAside(_) => true,
@@ -83,7 +86,10 @@ impl<'a> Situation<'a> {
 
     /// A peer that has another member at the advertised URLs than the one in the files, and that member.
     pub fn owner_of_urls(&self) -> Option<(&'a Peer, &'a Member)> {
-        let stored = self.local.stored().filter(|_| self.flags.has_advertised_urls && !self.flags.is_forced)?;
+        let stored = self.local.stored()?;
+        if !self.flags.has_advertised_urls || self.flags.is_forced {
+            return None;
+        }
         let peer = self.survey.of_cluster(stored.identity.cluster_id).next()?;
 
         let owner = peer.members.iter().find(|member| self.owns_urls(stored.identity, member))?;
@@ -97,7 +103,10 @@ impl<'a> Situation<'a> {
 
     /// The summaries of the files that `--auto-rejoin` would replace, and those of the peers.
     pub fn summaries(&self) -> Option<(Vec<HistorySummary>, Vec<HistorySummary>)> {
-        let place = self.displaced().filter(|_| self.flags.auto_rejoin)?;
+        let place = self.displaced()?;
+        if !self.flags.auto_rejoin {
+            return None;
+        }
         let contents = self.local.logs.as_ref()?.contents.as_ref()?;
 
         let own = contents.summaries(place.proven().data.id().unwrap_or_default());

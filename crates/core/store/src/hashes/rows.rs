@@ -49,7 +49,9 @@ impl Rows {
     /// Adds a row that is newer than all that were added.
     pub(super) fn push(&mut self, revision: Revision, crc: Crc) {
         if let Some(last) = self.chunks.last_mut() {
-            if let Some(position) = last.position(revision).filter(|_| last.rows.len() < CHUNK_ROWS_MAX) {
+            if let Some(position) = last.position(revision)
+                && last.rows.len() < CHUNK_ROWS_MAX
+            {
                 last.rows.push((position, crc));
                 last.crc = None;
                 return;

@@ -100,7 +100,7 @@ impl Page {
         if is_restart {
             self.restarts[self.len() / RUN_ENTRIES] = self.bytes.len() as u16;
         }
-        let target = skip.target.filter(|_| skip.level > 0);
+        let target = if skip.level > 0 { skip.target } else { None };
         let has_subs = previous.into_iter().chain(target).any(|earlier| earlier.sub > 0);
         let levels = match previous {
             None => 0,

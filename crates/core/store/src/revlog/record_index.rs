@@ -69,7 +69,7 @@ impl RecordIndex {
         if number < self.full.len() {
             return Some(&self.full.get(number).1);
         }
-        self.open.as_deref().filter(|_| number == self.full.len())
+        if number == self.full.len() { self.open.as_deref() } else { None }
     }
 
     /// A cursor at most a few entries before `revision`.
@@ -143,7 +143,10 @@ impl RecordIndex {
 
     /// Adds the next page from the index file. No entry may be pushed afterwards.
     pub(crate) fn decode_page(&mut self, rest: &mut &[u8]) -> Option<()> {
-        let page = Page::decode(rest).filter(|_| self.open.is_none())?;
+        let page = Page::decode(rest)?;
+        if self.open.is_some() {
+            return None;
+        }
         self.open = Some(Arc::new(page));
         self.close_if_full();
         Some(())

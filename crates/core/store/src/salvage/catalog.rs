@@ -154,7 +154,9 @@ impl Copies {
             let chunk = file.chunk(scanned, &[])?;
             is_original |= chunk.kind.is_some_and(|kind| kind != FRAME_PART);
             is_from_snapshot |= chunk.kind == Some(FRAME_PART) && name.generation == 0;
-            if let Some(found) = chunk.prelude.filter(|_| is_original) {
+            if let Some(found) = chunk.prelude
+                && is_original
+            {
                 applied = found.applied;
                 prelude.get_or_insert(FirstPrelude {
                     prelude: found,

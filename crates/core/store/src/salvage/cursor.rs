@@ -177,7 +177,7 @@ impl<'a> Cursor<'a> {
         let chunk = segment.file.chunk(scanned, &self.copies.twins)?;
         self.is_damaged_checkpoint =
             chunk.kind == Some(FRAME_CHECKPOINT) && chunk.pieces.iter().any(|piece| matches!(piece, Piece::Lost(_)));
-        self.end = chunk.prelude.filter(|_| matches!(chunk.kind, Some(FRAME_CHANGES | FRAME_CHECKPOINT)));
+        self.end = if matches!(chunk.kind, Some(FRAME_CHANGES | FRAME_CHECKPOINT)) { chunk.prelude } else { None };
         self.pieces = chunk.pieces.into_iter();
         Ok(())
     }
@@ -195,7 +195,7 @@ impl<'a> Cursor<'a> {
         let item = Item::decode_unchecked(&bytes).expect("the item was verified");
         if let Some(change) = item.change() {
             // Members forget a deleted key at different times, so a creation may lack the previous revision.
-            let previous = change.previous.filter(|_| change.kv_fields.version != 1);
+            let previous = if change.kv_fields.version != 1 { change.previous } else { None };
             let size = (kv_start_of(change.revision, previous) + change.kv.len()) as u64;
             let point = Point { change: change.revision, applied: None };
             return Some((point, Content::Change { row: row_of(log::Record::new(bytes)), bytes: size }));

@@ -75,7 +75,10 @@ impl Deletions {
             let may_hide = |swept: &&Swept| {
                 swept.to.change > revision && swept.logs & puts.logs == 0 && swept.droppable > puts.floor
             };
-            if let Some(swept) = self.swept.iter().find(may_hide).filter(|_| !has_survived && !key.is_empty()) {
+            if let Some(swept) = self.swept.iter().find(may_hide)
+                && !has_survived
+                && !key.is_empty()
+            {
                 doubtful.push(Bytes::copy_from_slice(key));
                 first = Some(first.map_or(swept.from, |first| first.min(swept.from)));
             }

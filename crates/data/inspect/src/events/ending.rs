@@ -262,7 +262,10 @@ impl<'a> Term<'a> {
             Kind::Stopped => self.count(Kind::LeaderSilent) > 0,
             _ => false,
         };
-        let pause = self.pause_before(own, end).filter(|_| has_ended_meanwhile)?;
+        let pause = self.pause_before(own, end)?;
+        if !has_ended_meanwhile {
+            return None;
+        }
         (pause.seconds >= PAUSE_TIMEOUTS_MIN * own.timeout && end.time - pause.time <= own.timeout).then_some(pause)
     }
 

@@ -88,7 +88,9 @@ pub(super) async fn first_response<T, F: Future<Output = Result<T>>>(
                 let Attempt { hedge, started_at, .. } = attempts.remove(index);
                 let (destination, is_later) = (hedge.destination().take(), overdue.is_some() || index > 0);
                 let Some(delay) = outcome.as_ref().err().and_then(|error| counts_after(error, is_later)) else {
-                    if let Some(faster) = destination.filter(|_| started_at.elapsed() < SILENCE_MIN) {
+                    if let Some(faster) = destination
+                        && started_at.elapsed() < SILENCE_MIN
+                    {
                         destinations(&attempts[..index]).iter().for_each(|slower| slower.overtaken_by(&faster));
                     }
                     return Some(outcome);

@@ -60,7 +60,9 @@ impl Registry {
     /// Decides the next step from the result of [`registrations`].
     pub fn step(&self, size: usize, all: &[Registration]) -> Result<Step, String> {
         let is_rival = |other: &&Registration| other.key == self.own.key && **other != self.own;
-        if let Some(rival) = all.iter().find(is_rival).filter(|_| self.has_registered) {
+        if let Some(rival) = all.iter().find(is_rival)
+            && self.has_registered
+        {
             return Err(format!(
                 "discovery: {} has the same name or URL as {}; give each member its own --initial-advertise-peer-urls",
                 self.own.value, rival.value

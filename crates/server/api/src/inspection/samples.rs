@@ -105,7 +105,7 @@ impl Samples {
     /// The recent samples, and the period that they cover.
     pub(super) fn recent(&self, now: Instant) -> (Vec<Weighted>, Duration) {
         let samples = self.drawn.lock();
-        let oldest = samples.front().filter(|_| samples.len() == SAMPLES_MAX);
+        let oldest = if samples.len() == SAMPLES_MAX { samples.front() } else { None };
         let window = oldest.map_or(WINDOW, |(oldest, _)| (now - oldest.ended).clamp(Duration::from_millis(1), WINDOW));
         (samples.iter().filter(|(sample, _)| now - sample.ended <= window).cloned().collect(), window)
     }

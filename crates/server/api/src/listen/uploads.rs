@@ -87,7 +87,9 @@ impl Upload {
 
     /// Waits for the client, and gives up the turn if it stalls.
     async fn receive(&mut self) -> Option<io::Result<Frame<Bytes>>> {
-        if let Some(deadline) = self.deadline.filter(|_| !self.body.is_end_stream()) {
+        if let Some(deadline) = self.deadline
+            && !self.body.is_end_stream()
+        {
             if let Ok(frame) = timeout_at(deadline, self.body.frame()).await {
                 return frame;
             }

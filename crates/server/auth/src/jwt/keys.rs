@@ -62,7 +62,7 @@ impl Keys {
         public_file: Option<KeyFile>,
     ) -> Result<Keys, KeyError> {
         // As in etcd, HMAC ignores a public key.
-        let public_file = public_file.filter(|_| !matches!(algorithm.family, Family::Hmac(_)));
+        let public_file = if !matches!(algorithm.family, Family::Hmac(_)) { public_file } else { None };
         let private = private_file.as_ref().map(|file| PrivateKey::read(algorithm, file)).transpose()?;
         let public = match (&public_file, &private) {
             (Some(file), _) => decode(algorithm, file, Part::Public, |der| public_key(algorithm, der))?,

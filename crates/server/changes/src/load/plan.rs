@@ -200,7 +200,10 @@ impl<'a> Plan<'a> {
 
     /// It is only a hint, and the user may lack the permission for it.
     async fn count_unlisted(&self, client: &Client) -> Option<(Vec<u8>, u64)> {
-        let prefix = self.input.stated_prefix().filter(|_| self.input.prune.is_none() && self.revision > 0)?;
+        let prefix = self.input.stated_prefix()?;
+        if self.input.prune.is_some() || self.revision <= 0 {
+            return None;
+        }
         let (key, range_end) = Scope::Prefix.range(&prefix);
         let request = RangeRequest { key, range_end, revision: self.revision, count_only: true, ..Default::default() };
         let keys = u64::try_from(client.range(request).await.ok()?.count).ok()?.checked_sub(self.existing)?;

@@ -15,7 +15,9 @@ pub(super) fn lists(values: &Values) -> (Vec<String>, Vec<String>) {
 pub(super) fn arguments(values: &Values) -> Result<Vec<String>, String> {
     let is_set = |name: &str| !values.text(name).is_empty();
     let needs_location = ["archive-retain", "archive-recipient"].into_iter().find(|name| is_set(name));
-    if let Some(name) = needs_location.filter(|_| !is_set("archive-location")) {
+    if let Some(name) = needs_location
+        && !is_set("archive-location")
+    {
         return Err(format!("--{name} needs --archive-location"));
     }
 

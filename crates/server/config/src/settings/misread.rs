@@ -48,7 +48,9 @@ pub(super) fn warnings(config: &Config, values: &Values) -> Vec<Record> {
         warn("host-whitelist", "an entry with a port or a scheme matches no request; give only the host");
     }
     for flag in ["name", "data-dir", "wal-dir", "initial-cluster-token"] {
-        if let Some(reason) = unexpanded(&values.text(flag)).filter(|_| values.is_given(flag)) {
+        if let Some(reason) = unexpanded(&values.text(flag))
+            && values.is_given(flag)
+        {
             warn(flag, reason);
         }
     }

@@ -101,7 +101,9 @@ fn drive(recorder: &Recorder, path: &Path, created: &dyn Fn()) {
         drop(state);
 
         let saved = if appends_to.is_some() { file::append(path, &events) } else { file::replace(path, &events) };
-        if let Some(error) = saved.as_ref().err().filter(|_| !is_failing) {
+        if let Some(error) = saved.as_ref().err()
+            && !is_failing
+        {
             tracing::warn!(%error, "cannot write {}; a restart may forget the latest events", EVENTS);
             // Otherwise a stop that cannot be written would look like a crash.
             let _ = file::mark_incomplete(path);

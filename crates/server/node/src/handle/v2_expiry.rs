@@ -14,7 +14,10 @@ use v2keys::{Path, Record};
 pub(super) fn check(command: &InternalRaftRequest, view: impl Fn() -> View) -> Result<(), Refusal> {
     let check_put = |put: &PutRequest| {
         let expires = || Record::decode(&put.value).is_some_and(|record| record.is_dir && record.expires.is_some());
-        let Some(path) = Path::of_key(&put.key).filter(|_| expires()) else { return Ok(()) };
+        let Some(path) = Path::of_key(&put.key) else { return Ok(()) };
+        if !expires() {
+            return Ok(());
+        }
         let (header, (key, range_end)) = (command.header.clone().unwrap_or_default(), path.descendants());
         let caller = Caller { user: header.username, revision: header.auth_revision };
         let view = view();

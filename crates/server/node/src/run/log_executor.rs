@@ -186,7 +186,9 @@ impl LogExecutor {
             };
             batch.clear();
 
-            if let Some(release) = release.filter(|_| !self.fatal.is_halted()) {
+            if let Some(release) = release
+                && !self.fatal.is_halted()
+            {
                 match self.with_log(|log| log.release(release)) {
                     // It continues with the next batch, unless a newer one replaces it.
                     Ok(true) => self.combiner.lock().jobs.push_front(LogJob::Release(release)),

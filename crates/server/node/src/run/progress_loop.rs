@@ -62,7 +62,9 @@ pub fn drive(mut context: Context, stop: &Receiver<()>) {
         }
         let updated = context.update(&mut written, is_running);
         // Outdated files are still true, so the member can continue.
-        if let Some(error) = updated.as_ref().err().filter(|_| !is_failing) {
+        if let Some(error) = updated.as_ref().err()
+            && !is_failing
+        {
             tracing::warn!(%error, "cannot record the progress of this member; a start may not notice lost writes");
         }
         is_failing = updated.is_err();

@@ -308,7 +308,9 @@ impl Worker {
         {
             return self.context.fatal.stop(fault.into());
         }
-        if let Some(term) = self.context.status.load().leader_term().filter(|_| !self.context.fatal.is_halted()) {
+        if let Some(term) = self.context.status.load().leader_term()
+            && !self.context.fatal.is_halted()
+        {
             // Without the record, this stop counts as a crash.
             let _ = boot::repair::record_stop(&self.context.disk, self.driver.store(), term);
         }

@@ -86,5 +86,5 @@ async fn copies(handle: &Handle, voter: MemberId) -> Option<KeptCopies> {
     let observation = Observation::decode(asked.await.ok()?.ok()??).ok()?;
 
     let is_apart = observation.other_histories.iter().any(|other| other.id == handle.settings().member_id.0);
-    observation.kept.filter(|_| observation.id == voter.0 && !is_apart)
+    if observation.id == voter.0 && !is_apart { observation.kept } else { None }
 }

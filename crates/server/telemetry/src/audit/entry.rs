@@ -214,7 +214,9 @@ impl Call {
         if !error.is_empty() {
             bytes(out, "error", error.as_bytes());
         }
-        if let Some(Ok(Applied { revision, succeeded })) = state.outcome.filter(|_| result == "ok") {
+        if let Some(Ok(Applied { revision, succeeded })) = state.outcome
+            && result == "ok"
+        {
             revision.into_iter().for_each(|revision| number(out, "revision", revision));
             succeeded.into_iter().for_each(|succeeded| number(out, "succeeded", succeeded));
         }

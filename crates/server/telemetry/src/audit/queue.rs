@@ -171,7 +171,9 @@ impl Queue {
             if lost > 0 && file.write(notice().as_bytes()).is_ok() {
                 lost = 0;
             }
-            if let Some(error) = cause.filter(|_| warnings.due("lost", Instant::now()).is_some()) {
+            if let Some(error) = cause
+                && warnings.due("lost", Instant::now()).is_some()
+            {
                 tracing::error!(error, "lines of the audit log are lost; check its disk");
             }
             batch.clear();

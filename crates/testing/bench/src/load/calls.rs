@@ -148,7 +148,9 @@ impl Call {
     fn push(&mut self, data: &[u8], on_reply: &mut impl FnMut(u32, Reply<'_>)) {
         self.body.extend_from_slice(data);
         let mut at = 0;
-        while let Some(message) = grpc::first_frame(&self.body[at..]).filter(|_| self.is_open) {
+        while let Some(message) = grpc::first_frame(&self.body[at..])
+            && self.is_open
+        {
             on_reply(self.tag, Ok(message));
             at += message.len();
         }

@@ -169,7 +169,10 @@ impl World {
 
     /// An established history must serve if a majority of its newest voters runs with it.
     fn check_available(&self, at: usize) {
-        let Some(own) = self.process(at).filter(|_| self.trail(at).is_established) else { return };
+        let Some(own) = self.process(at) else { return };
+        if !self.trail(at).is_established {
+            return;
+        }
         let same: Vec<usize> = self.machines().filter(|&other| !self.differ(at, other)).collect();
         let is_newest = same.iter().all(|&other| self.trail(other).end() <= self.trail(at).end());
         let runs = |id: MemberId| {

@@ -226,7 +226,10 @@ impl World {
 
     /// Whether the healthy voters elsewhere are a majority, and the list names a peer.
     fn tolerates_loss_of(&mut self, at: usize) -> bool {
-        let Some(leader) = self.leader().filter(|_| at > 0 || self.state.founders > 1) else { return false };
+        let Some(leader) = self.leader() else { return false };
+        if at == 0 && self.state.founders <= 1 {
+            return false;
+        }
         let voters: Vec<Member> = self.running(leader).list().into_iter().filter(|it| !it.is_learner).collect();
         voters.iter().filter(|it| !is_at(it, at) && self.is_healthy(it.id)).count() > voters.len() / 2
     }

@@ -119,7 +119,10 @@ impl Member {
 
     /// Retries forwarded proposals under the same id as soon as another entry of their term is applied.
     pub(super) fn repropose(&mut self, applied: &[Entry]) {
-        let Some(last) = applied.last().filter(|_| !self.forwarded.is_empty()) else { return };
+        let Some(last) = applied.last() else { return };
+        if self.forwarded.is_empty() {
+            return;
+        }
         applied.iter().filter_map(|entry| request_id(&entry.data)).for_each(|id| {
             self.forwarded.remove(&id);
         });

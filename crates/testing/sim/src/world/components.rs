@@ -71,7 +71,10 @@ impl World {
 
     pub(super) fn write_log(&mut self, slot: usize, incarnation: u32) {
         let machine = &mut self.slots[slot];
-        let Some(member) = machine.alive.as_mut().filter(|_| machine.incarnation == incarnation) else { return };
+        let Some(member) = machine.alive.as_mut() else { return };
+        if machine.incarnation != incarnation {
+            return;
+        }
         member.log_busy = false;
         if let Err(fault) = member.write_log(&mut self.record) {
             return self.failed(slot, &fault.to_string());

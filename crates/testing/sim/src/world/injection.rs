@@ -32,7 +32,9 @@ impl World {
         let machine = &self.slots[slot];
         check::guarantee(!machine.has_healthy_disk(), format_args!("m{slot} stopped on a healthy disk: {message}"));
         // As in production, the next start does not use an index file that hides damage.
-        if let Some(member) = machine.alive.as_ref().filter(|_| !machine.volume.damaged.is_empty()) {
+        if let Some(member) = machine.alive.as_ref()
+            && !machine.volume.damaged.is_empty()
+        {
             member.scrub_all(&machine.disk);
         }
         let crash = if machine.disk.is_dead() { Crash::PowerLoss } else { Crash::Kill };
@@ -166,7 +168,9 @@ impl World {
     /// Schedules the paired fault for each fault that has just had its first effect.
     pub(super) fn schedule_follow_ups(&mut self) {
         for kind in self.ledger.newly_effective() {
-            if let Some(other) = self.plan.partner(kind).filter(|_| self.now >= self.next_follow_up) {
+            if let Some(other) = self.plan.partner(kind)
+                && self.now >= self.next_follow_up
+            {
                 self.next_follow_up = self.now + FOLLOW_UP_INTERVAL;
                 let soon = self.now + self.rngs.faults.u64(1_000..FOLLOW_UP_MAX);
                 self.at(soon, Event::FaultOf(other));

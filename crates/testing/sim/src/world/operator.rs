@@ -135,7 +135,9 @@ impl World {
         });
         let alarm = AlarmRequest { action: action.into(), member_id: member_id.0, alarm: AlarmKind::NO_SPACE.0 };
         let request = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
-        if let Some(id) = self.propose(slot, request).filter(|_| changes) {
+        if let Some(id) = self.propose(slot, request)
+            && changes
+        {
             self.alarms_requested.push((id, self.now, by));
         }
     }

@@ -27,7 +27,7 @@ impl World {
     /// Returns the member in slot `to`, if it answers calls from slot `from`.
     pub(super) fn reach(&self, from: usize, to: usize) -> Option<&Member> {
         let is_cut = self.net.is_cut(from, to) || self.net.is_cut(to, from);
-        self.slots[to].alive.as_deref().filter(|_| !is_cut && !self.slots[to].paused.is_active(self.now))
+        if !is_cut && !self.slots[to].paused.is_active(self.now) { self.slots[to].alive.as_deref() } else { None }
     }
 
     fn reachable(&self, from: usize) -> impl Iterator<Item = &Member> {
@@ -164,7 +164,9 @@ impl World {
         if let Some(change) = rejoin::addition(roster, Settings::default().learners_max) {
             propose_change(member, &change);
         }
-        if let Some(node_id) = promoted.filter(|_| member.leads()) {
+        if let Some(node_id) = promoted
+            && member.leads()
+        {
             let (request, context) = (member.ids.next_id(), roster::promotion_to_json(node_id).into());
             let change = ConfChange {
                 id: request,

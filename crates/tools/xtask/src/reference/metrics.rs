@@ -51,7 +51,10 @@ fn of_archiver(source: &str) -> Result<Vec<Metric>> {
     let mut metrics = Vec::new();
     for (index, call) in tokens.windows(4).enumerate() {
         let is_call = call[0].starts_with(char::is_alphabetic) && call[2] == ",";
-        let Some(name) = string(&call[1]).filter(|_| is_call) else { continue };
+        let Some(name) = string(&call[1]) else { continue };
+        if !is_call {
+            continue;
+        }
         let help = string(&call[3]).with_context(|| format!("the help of {name} is not a string literal"))?;
         let next = tokens[index..].split(|token| token == ";").nth(1).filter(|_| call[0] == "opts").unwrap_or_default();
         let kind = match next.iter().find(|token| token.ends_with("Vec")).unwrap_or(&call[0]).as_str() {

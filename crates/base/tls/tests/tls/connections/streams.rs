@@ -55,7 +55,9 @@ async fn only_a_verified_client_has_a_common_name() {
     let client = Client::new(client(&authority.certificate(), Some(&ann))).unwrap();
     for verifies in [true, false] {
         let mut settings = server(&authority.certificate(), &pair);
-        settings.clients = settings.clients.filter(|_| verifies);
+        if !verifies {
+            settings.clients = None;
+        }
         let server = Server::new(settings).unwrap();
         let (near, far) = sockets().await;
         let (accepted, connected) =

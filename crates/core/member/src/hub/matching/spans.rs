@@ -241,7 +241,9 @@ mod tests {
             let mut found_any = 0;
             for step in 0..600 {
                 let known = all.keys().nth(rng.usize(..all.len().max(1))).copied();
-                if let Some(id) = known.filter(|_| rng.usize(..most) < all.len()) {
+                if let Some(id) = known
+                    && rng.usize(..most) < all.len()
+                {
                     let (from, end) = all.remove(&id).unwrap();
                     assert!(spans.remove(id, &from, &end));
                     assert!(!spans.remove(id, &from, &end), "already removed");

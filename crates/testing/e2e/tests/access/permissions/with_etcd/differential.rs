@@ -98,7 +98,9 @@ impl Pair {
             self.log_in(user).await;
         }
         let has_succeeded = self.compare(caller, &call).await.is_some();
-        if let Some((user, password)) = password.filter(|_| has_succeeded) {
+        if let Some((user, password)) = password
+            && has_succeeded
+        {
             match password {
                 Some(password) => self.passwords.insert(user, password),
                 None => self.passwords.remove(user),

@@ -173,7 +173,9 @@ impl State {
             page += &format!("<Contents><Key>{key}</Key><Size>{}</Size>{time}</Contents>", object.len());
         }
         let next = objects.next();
-        if let Some((key, _)) = next.filter(|_| self.quirk != Quirk::OmitsToken) {
+        if let Some((key, _)) = next
+            && self.quirk != Quirk::OmitsToken
+        {
             page += &format!("<NextContinuationToken>{key}</NextContinuationToken>");
         }
         format!("<ListBucketResult><IsTruncated>{}</IsTruncated>{page}</ListBucketResult>", next.is_some())
