@@ -1,7 +1,7 @@
 //! The state of this member, as the RPC `Status` reports it.
 
 use member::ids::MemberId;
-use node::{Error, FULL, Handle, Unavailable};
+use node::{Error, Handle, Unavailable};
 use proto::etcdserverpb::{DowngradeInfo, ResponseHeader, StatusResponse};
 use store::{Alarm, Header};
 use syntax::version;
@@ -18,7 +18,7 @@ pub(crate) fn with_current_term(handle: &Handle) -> StatusResponse {
     let core_status = handle.status();
     let roster = view.roster();
     let no_leader = (core_status.leader == MemberId::NONE).then(|| "etcdserver: no leader".to_owned());
-    let full = handle.is_full().then(|| FULL.to_owned());
+    let full = handle.is_full().then(|| proto::status::DISK_FULL.to_owned());
     let outage = handle.outage().filter(|outage| *outage != Unavailable::DiskFull);
     let outage = outage.map(|outage| Error::from(outage).to_string());
     let downgrade = roster.downgrade().cloned().unwrap_or_default();

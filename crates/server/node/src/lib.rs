@@ -25,7 +25,7 @@ pub mod tasks;
 
 pub use halt::Halt;
 pub use handle::{Error, FREE_SHARE, Handle, NewRole, Origin, Response, Unavailable, View};
-pub use run::fail::{DISK_FULL_ADVICE, FULL, OnHalt};
+pub use run::fail::{DISK_FULL_ADVICE, OnHalt};
 pub use run::hub_loop::WatchStream;
 pub use run::hub_views::StreamViews;
 pub use settings::Settings;

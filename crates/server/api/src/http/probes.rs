@@ -8,7 +8,7 @@ use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use net::page::{error, not_found, text};
-use node::{Error, FULL, Handle, Unavailable};
+use node::{Error, Handle, Unavailable};
 use store::AlarmKind;
 use syntax::go;
 
@@ -44,7 +44,7 @@ impl Check {
                 Err("alarm activated: CORRUPT".to_owned())
             }
             Check::NonLearner if handle.status().is_learner => Err("not supported for learner".to_owned()),
-            Check::DiskSpace if handle.is_full() => Err(FULL.to_owned()),
+            Check::DiskSpace if handle.is_full() => Err(proto::status::DISK_FULL.to_owned()),
             Check::LinearizableRead => match handle.wait() {
                 Some(wait) => Err(format!("{}; {wait}", Error::from(Unavailable::Starting).message())),
                 None => health::read(handle).await.map_err(|error| error.message().into_owned()),

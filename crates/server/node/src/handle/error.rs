@@ -1,5 +1,4 @@
 //! The errors that the handle returns to the edge.
-use crate::run::fail;
 use std::borrow::Cow;
 use store::Refusal;
 use thiserror::Error;
@@ -96,7 +95,7 @@ impl Unavailable {
             U::Stalled => (UNAVAILABLE, proto::status::STALLED),
             U::Starting => (UNAVAILABLE, proto::status::STARTING),
             U::Leaderless => (UNAVAILABLE, proto::status::LEADERLESS),
-            U::DiskFull => (UNAVAILABLE, fail::FULL),
+            U::DiskFull => (UNAVAILABLE, proto::status::DISK_FULL),
             U::LearnerNotReady => {
                 (FAILED_PRECONDITION, "etcdserver: can only promote a learner member which is in sync with leader")
             }

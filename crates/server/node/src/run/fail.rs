@@ -18,8 +18,6 @@ use std::time::{Duration, Instant};
 use store::BlockedSweep;
 use tokio::sync::Notify;
 
-/// The error for clients and probes while the disk is full. The server log has the details.
-pub const FULL: &str = proto::status::DISK_FULL;
 /// Advice for the operator when the disk is full.
 pub const DISK_FULL_ADVICE: &str =
     "free up space on that file system (df and df -i show it), enlarge it, or raise the quota on it";
