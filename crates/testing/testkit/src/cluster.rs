@@ -37,8 +37,6 @@ pub struct Cluster {
     pub members: Vec<Member>,
     /// The block from which each founding member has taken two ports.
     pub ports: Ports,
-    /// The directory stays when the cluster is dropped.
-    pub keeps_directory: bool,
 }
 
 impl Cluster {
@@ -65,7 +63,7 @@ impl Cluster {
     pub fn with_defaults(programs: Vec<PathBuf>, directory: PathBuf, tls: Option<&Tls>) -> Cluster {
         let ports = Ports::reserve();
         let members = Member::initial_members(programs, &directory, &ports, tls);
-        Cluster { directory, members, ports, keeps_directory: false }
+        Cluster { directory, members, ports }
     }
 
     /// Describes a member that has exited by itself.
@@ -250,9 +248,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.crash_all();
-            if !self.keeps_directory {
-                let _ = std::fs::remove_dir_all(&self.directory);
-            }
+            let _ = std::fs::remove_dir_all(&self.directory);
             return;
         }
         for member in &mut self.members {

@@ -148,14 +148,6 @@ pub async fn unchanged(_: &mut Piece) -> Flow {
     PASS
 }
 
-/// The filter that pauses before each piece.
-pub fn pausing(pause: Duration) -> impl AsyncFnMut(&mut Piece) -> Flow {
-    async move |_: &mut Piece| {
-        sleep(pause).await;
-        PASS
-    }
-}
-
 impl Connection {
     /// Waits for the caller's first bytes, and returns them in lower case. They are still forwarded.
     ///
@@ -173,6 +165,20 @@ impl Connection {
     /// If the target does not listen, or either end is lost.
     pub async fn forward(mut self) -> io::Result<()> {
         self.filter(unchanged, unchanged).await
+    }
+
+    /// Pauses for these times before each piece of a request, and of a response.
+    ///
+    /// # Errors
+    /// If the target does not listen, or either end is lost.
+    pub async fn pause(mut self, requests: Duration, responses: Duration) -> io::Result<()> {
+        let pausing = |pause: Duration| {
+            async move |_: &mut Piece| {
+                sleep(pause).await;
+                PASS
+            }
+        };
+        self.filter(pausing(requests), pausing(responses)).await
     }
 
     /// Forwards each piece after its filter has returned, until the target closes or a filter cuts the connection.

@@ -25,7 +25,9 @@ pub struct Cluster {
     pub plan: Plan,
     /// What has succeeded.
     pub progress: Progress,
-    /// Its directory also holds the certificates and the samples. No borrow may span an `await`.
+    /// Holds certificates, data, logs and samples.
+    pub directory: PathBuf,
+    /// No borrow may span an `await`.
     pub processes: RefCell<testkit::Cluster>,
     /// The member that is stopping, down or starting.
     pub restarting: Cell<Option<usize>>,
@@ -42,7 +44,8 @@ impl Cluster {
         let pair = certificates::sign(&authority, "member", &["127.0.0.1"]);
         let tls = |pair| certificates::client_tls(authority.certificate(), pair);
         let mut processes = testkit::Cluster::with_defaults(vec![program.to_owned(); 3], directory, Some(&tls(&pair)));
-        processes.keeps_directory = true;
+        // The logs and the samples outlast the processes.
+        let directory = std::mem::take(&mut processes.directory);
         for member in &mut processes.members {
             member.add_mutual_tls_flags(&authority.certificate(), &pair);
             // At the default cost, logins would use more CPU time than all other load.
@@ -60,7 +63,15 @@ impl Cluster {
         let roots = members.chunks(1).map(|one| Client::new(config(&root, one))).collect::<Result<_, _>>()?;
         let config = config(&pair, members).with_credentials(Credentials::user(USER, PASSWORD));
         let progress = Progress::new(plan);
-        Ok(Cluster { plan, progress, processes: processes.into(), restarting: Cell::new(None), config, roots })
+        Ok(Cluster {
+            plan,
+            progress,
+            directory,
+            processes: processes.into(),
+            restarting: Cell::new(None),
+            config,
+            roots,
+        })
     }
 
     fn member(&self, number: usize) -> RefMut<'_, Member> {

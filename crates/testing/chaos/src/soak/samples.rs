@@ -34,7 +34,7 @@ impl Samples {
     /// Takes samples until the run is over, and appends each to `samples.tsv`. Fails if a member exits by itself.
     pub async fn collect(&mut self, cluster: &Cluster) -> Result<()> {
         let plan = &cluster.plan;
-        let mut file = File::create(cluster.processes.borrow().directory.join("samples.tsv"))?;
+        let mut file = File::create(cluster.directory.join("samples.tsv"))?;
         writeln!(file, "seconds\tmember\tpid\tmemory_bytes\tdescriptors\tthreads\tdisk_bytes\ttxns")?;
         let mut ticks = every((plan.period / 40).max(Duration::from_secs(1)));
         while plan.tick(&mut ticks).await {

@@ -5,8 +5,6 @@ use proto::etcdserverpb::RangeRequest;
 use testkit::Cluster;
 use testkit::load::{self, Load};
 use testkit::relay::{Connection, Relay};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 /// The log message of a member that installs a leader's snapshot.

@@ -2,7 +2,7 @@
 //! restart.
 
 use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
-use proto::etcdserverpb::{AlarmMember, AlarmRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use proto::etcdserverpb::{AlarmMember, AlarmRequest, LeaseGrantRequest, RangeRequest, WatchCreateRequest};
 use quorate_client::Client;
 use std::path::Path;
 use testkit::{Cluster, ELECTIONS, put_request};

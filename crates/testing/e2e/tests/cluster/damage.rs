@@ -4,7 +4,6 @@
 use bytes::Bytes;
 use disk::{OsDisk, SegmentPosition, SegmentReader, SegmentWriter};
 use http::Request;
-use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
 use testkit::{Cluster, ELECTIONS, Stopped, http1, put_request};

@@ -6,7 +6,7 @@ mod service;
 #[cfg(feature = "all")]
 mod with_etcd;
 
-use proto::etcdserverpb::{MemberListRequest, PutRequest};
+use proto::etcdserverpb::MemberListRequest;
 use std::path::PathBuf;
 use testkit::{Cluster, Member, Stopped, put};
 

@@ -2,7 +2,7 @@
 
 mod host;
 
-use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, RangeRequest, WatchCreateRequest};
 use quorate::{Failure, LocalCluster, Server, StartError};
 use quorate_client::{Client, Credentials};
 use rustix::io::Errno;

@@ -4,7 +4,7 @@ mod privileged {
     use disk::{
         Allocation, Disk, LogKind, OpenMode, OsDisk, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter,
     };
-    use proto::etcdserverpb::{PutRequest, RangeRequest};
+    use proto::etcdserverpb::RangeRequest;
     use quorate_client::Client;
     use std::ops::Range;
     use std::time::Instant;

@@ -4,7 +4,7 @@
 use crate::records::{all_records, mark};
 use proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
-    LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, WatchCreateRequest,
+    LeaseGrantRequest, LeaseGrantResponse, PutResponse, RangeRequest, RangeResponse, WatchCreateRequest,
 };
 use proto::methods::path;
 use quorate_client::Client;

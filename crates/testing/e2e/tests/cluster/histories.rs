@@ -4,7 +4,7 @@ mod bootstraps;
 mod forks;
 mod tokens;
 
-use proto::etcdserverpb::{PutRequest, RangeRequest};
+use proto::etcdserverpb::RangeRequest;
 use testkit::{Cluster, ELECTIONS, Member, command, damage, http1, ours, put_request, until};
 
 /// A member that has missed this many writes gets a snapshot.

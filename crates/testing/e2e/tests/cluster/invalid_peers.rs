@@ -2,7 +2,7 @@
 //! member keeps running.
 
 use prost::Message as _;
-use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RangeRequest, ResponseHeader};
+use proto::etcdserverpb::{InternalRaftRequest, ResponseHeader};
 use proto::raftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 use testkit::load::{self, Load};
 use testkit::peer_port::post;

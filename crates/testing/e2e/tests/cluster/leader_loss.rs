@@ -1,7 +1,6 @@
 //! The leader is killed while clients write. A new leader is elected without an election timeout, and no acknowledged
 //! write is lost.
 
-use proto::etcdserverpb::PutRequest;
 use std::time::{Duration, Instant};
 use testkit::load::{self, Load};
 use testkit::{Cluster, ELECTIONS, put_request};

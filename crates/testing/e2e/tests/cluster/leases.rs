@@ -1,7 +1,7 @@
 //! Keys live as long as their lease on every member, whichever member receives the renewals.
 
 use futures_util::future::join_all;
-use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, RangeRequest};
 use quorate_client::{Client, Error};
 use rustix::process::Signal;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 //! automatically when the majority returns.
 
 use proto::etcdserverpb::{
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
-    PutResponse, RangeRequest, RangeResponse,
+    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutResponse,
+    RangeRequest, RangeResponse,
 };
 use proto::methods::path;
 use std::time::{Duration, Instant};

@@ -79,7 +79,7 @@ async fn large_events_for_unread_streams_displace_no_calls_and_arrive_whole() {
         ..PutRequest::default()
     };
     for number in 0..60 {
-        let create = WatchCreateRequest { key: put_request(number, "").key, ..WatchCreateRequest::default() };
+        let create = WatchCreateRequest { key: put(number).key, ..WatchCreateRequest::default() };
         let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let mut reader =
             http2::Reader::new(http2::Client::connect(port).await.start(path::WATCH, &request).body().await);
@@ -87,18 +87,13 @@ async fn large_events_for_unread_streams_displace_no_calls_and_arrive_whole() {
         readers.push(reader);
     }
     for number in 0..30 {
-        client.put(put_request(number, "")).await.expect("a put");
+        client.put(put(number)).await.expect("a put");
     }
     let small = put_request("small", "");
     assert!(join_all((0..500).map(|_| client.put(small.clone()))).await.iter().all(Result::is_ok));
     let responses = join_all(readers.iter_mut().map(http2::Reader::next::<WatchResponse>)).await;
     for (number, response) in responses.into_iter().enumerate() {
-        assert!(
-            response.expect("an event").events[0]
-                .kv
-                .as_ref()
-                .is_some_and(|kv| kv.value == put_request(number, "").value)
-        );
+        assert!(response.expect("an event").events[0].kv.as_ref().is_some_and(|kv| kv.value == put(number).value));
     }
 }
 

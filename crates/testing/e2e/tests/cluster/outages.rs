@@ -5,7 +5,7 @@ mod leaderless;
 mod restarted;
 
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest};
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use proto::methods::path;

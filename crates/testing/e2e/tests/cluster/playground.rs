@@ -1,7 +1,6 @@
 //! The playground runs a cluster with one command. It prints a banner, survives the loss of a member, leaves no process
 //! behind, and validates its directory.
 
-use proto::etcdserverpb::PutRequest;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::path::{Path, PathBuf};

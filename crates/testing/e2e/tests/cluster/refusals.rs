@@ -2,7 +2,6 @@
 //! and nothing is written.
 
 use crate::SHORT;
-use proto::etcdserverpb::PutRequest;
 use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;

@@ -1,7 +1,7 @@
 //! A member that has lost its data returns under a new id, with its old flags.
 
 use crate::SHORT;
-use proto::etcdserverpb::{AlarmRequest, MemberListRequest, PutRequest, PutResponse, WatchCreateRequest};
+use proto::etcdserverpb::{AlarmRequest, MemberListRequest, PutResponse, WatchCreateRequest};
 use proto::methods::path;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;

@@ -2,7 +2,6 @@
 
 use crate::SHORT;
 use crate::records::NO_QUORUM;
-use proto::etcdserverpb::PutRequest;
 use std::time::Duration;
 use testkit::{Cluster, Member, put_request, until};
 

@@ -1,7 +1,7 @@
 //! An entry has the same result on every member and at every start, whatever the flags are by then.
 
 use crate::migration::etcdctl;
-use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest};
 use testkit::damage::{self, Log};
 use testkit::{Cluster, ELECTIONS, Member, changes, http1, put_request, until};
 

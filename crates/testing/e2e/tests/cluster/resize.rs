@@ -1,10 +1,9 @@
 //! `etcdctl member resize` fails no write, and no change of the size begins a second cluster.
 
-use proto::etcdserverpb::{MemberListRequest, PutRequest};
+use proto::etcdserverpb::MemberListRequest;
 use std::ops::Range;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, Member, TIMEOUT, command, http1, ours, put_request, until};
-use tokio::sync::watch;
+use testkit::{Cluster, Member, command, http1, ours, put_request, until};
 
 /// Those of the Helm chart.
 const FLAGS: [&str; 4] = ["--auto-rejoin", "--strict-first-start", "--auto-promote-learners", "--max-learners=6"];

@@ -1,6 +1,5 @@
 //! A member that returns with an older disk image counts as one that has lost its data.
 
-use proto::etcdserverpb::PutRequest;
 use std::path::PathBuf;
 use testkit::load::{Load, expect_all};
 use testkit::{Cluster, Member, command, damage, ours, put_eventually};

@@ -3,7 +3,7 @@
 //! A read round sends a heartbeat to every member, so the tests count what the leader sends to the third one.
 
 use crate::proxies::metric;
-use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, RangeRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use proto::methods::path;
 use quorate_client::Client;
 use testkit::{Cluster, get_request, grpc, put_request, until};

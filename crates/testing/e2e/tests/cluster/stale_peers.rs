@@ -1,7 +1,6 @@
 //! A member with data trusts its data: a peer that has left the cluster or is out of date does not stop it.
 
 use crate::records::first_records;
-use proto::etcdserverpb::PutRequest;
 use testkit::{Cluster, ELECTIONS, Member, http1, put_eventually, put_request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

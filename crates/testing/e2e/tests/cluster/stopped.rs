@@ -1,6 +1,6 @@
 //! The kernel accepts connections for a paused process, which never responds. Clients with other endpoints skip it.
 
-use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, WatchCreateRequest};
 use quorate_client::{Client, Config};
 use rustix::process::Signal;
 use std::time::Duration;

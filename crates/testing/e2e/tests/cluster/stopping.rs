@@ -70,11 +70,6 @@ async fn a_shutdown_of_all_members_loses_nothing() {
 #[cfg(feature = "all")]
 mod timed {
     use super::*;
-    use proto::etcdserverpb::PutRequest;
-    use quorate_client::Client;
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-    use testkit::load::Acknowledged;
 
     #[tokio::test]
     async fn the_transfer_needs_no_election_timeout() {

@@ -2,7 +2,6 @@
 //!
 //! Syncs are delayed, so no write may take less than the delay. A busy machine cannot violate this lower bound.
 
-use proto::etcdserverpb::PutRequest;
 use std::time::{Duration, Instant};
 use testkit::{Cluster, Member, Ports, SlowDisk, put_request, until};
 

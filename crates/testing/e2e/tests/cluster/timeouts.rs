@@ -1,7 +1,7 @@
 //! Requests whose leader is lost, and the errors for a failed leader transfer and a stopped member.
 
 use crate::{SHORT, SHORT_ELECTION};
-use proto::etcdserverpb::{MoveLeaderRequest, MoveLeaderResponse, PutRequest, PutResponse, RangeRequest};
+use proto::etcdserverpb::{MoveLeaderRequest, MoveLeaderResponse, PutResponse};
 use proto::methods::path;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;

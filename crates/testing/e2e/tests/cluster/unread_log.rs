@@ -1,6 +1,5 @@
 //! A process whose log nobody reads still serves and exits.
 
-use proto::etcdserverpb::PutRequest;
 use rustix::process::Signal;
 use std::fs::File;
 use std::io::{PipeReader, Read};

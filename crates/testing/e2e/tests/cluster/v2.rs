@@ -1,7 +1,7 @@
 //! API version 2 through several members: operations are atomic, and TTLs outlast elections.
 
 use futures_util::future::join_all;
-use proto::etcdserverpb::{CompactionRequest, PutRequest};
+use proto::etcdserverpb::CompactionRequest;
 use serde_json::Value;
 use testkit::v2::{self, ENABLE, succeed, wait};
 use testkit::{Cluster, ELECTIONS, http1, put_request, until};

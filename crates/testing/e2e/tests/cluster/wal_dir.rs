@@ -1,8 +1,7 @@
 //! The write-ahead log on a separate disk: from the first start, moved later, copied, missing, or owned by another member.
 
 use offline::Restore;
-use proto::etcdserverpb::{PutRequest, RangeRequest};
-use quorate_client::Client;
+use proto::etcdserverpb::RangeRequest;
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::process::Command;

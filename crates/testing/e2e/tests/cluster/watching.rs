@@ -1,6 +1,6 @@
 //! Every watcher receives all matching events once and in order, whichever members serve the watch and the writes.
 
-use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, WatchCreateRequest, WatchResponse};
+use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
 use quorate_client::range::prefix_end;
 use quorate_client::{Client, WatchStream, Watcher};

@@ -3,8 +3,7 @@
 use futures_util::stream;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    PutRequest, PutResponse, RangeRequest, RangeResponse, WatchCreateRequest, WatchProgressRequest, WatchRequest,
-    WatchResponse,
+    PutResponse, RangeResponse, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use proto::methods::path;
 use std::time::Duration;

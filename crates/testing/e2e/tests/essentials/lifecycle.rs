@@ -77,7 +77,7 @@ fn plan(size: usize) -> Cluster {
         member.flags(&testkit::STABLE);
         member.flags(&[testkit::v2::ENABLE]);
     }
-    Cluster { directory, members, ports, keeps_directory: false }
+    Cluster { directory, members, ports }
 }
 
 fn start_load(cluster: &Cluster) -> Load {

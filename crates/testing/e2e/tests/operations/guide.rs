@@ -27,7 +27,7 @@ mod with_tools {
     mod drill;
 }
 
-use proto::etcdserverpb::{MemberListRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use quorate_client::Client;
 use testkit::manual::Page;
 use testkit::{Cluster, Member, put, put_request};

@@ -6,7 +6,7 @@ mod timed;
 
 use crate::inspect::support::{Ran, run};
 use network::Five;
-use proto::etcdserverpb::{PutRequest, RangeRequest};
+use proto::etcdserverpb::RangeRequest;
 use std::time::Duration;
 use testkit::load::{Load, expect_all};
 use testkit::{Cluster, ELECTION, Member, command, damage, ours, put_eventually, put_request, until};

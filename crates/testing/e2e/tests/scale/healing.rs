@@ -5,7 +5,7 @@ mod supervised;
 
 use crate::memory::{self, MIB};
 use faults::Fault;
-use proto::etcdserverpb::{CompactionRequest, PutRequest};
+use proto::etcdserverpb::CompactionRequest;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Instant;

@@ -4,7 +4,7 @@ use crate::memory::{self, MIB};
 use crate::{bulk_load, full_range, slow};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
-use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
+use proto::etcdserverpb::{RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
 use quorate_client::Client;
 use std::time::{Duration, Instant};
 use testkit::http2::{Client as RawClient, Reader};

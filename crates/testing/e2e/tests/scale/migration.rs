@@ -4,7 +4,6 @@
 
 use crate::bulk_load::{in_parts, put_all};
 use crate::memory::{self, MIB};
-use proto::etcdserverpb::PutRequest;
 use rustix::process::Signal;
 use std::time::Instant;
 use testkit::{Cluster, command, put_request};

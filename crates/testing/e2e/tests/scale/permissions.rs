@@ -6,7 +6,7 @@ use prost::Message;
 use proto::authpb::{Permission, UserAddOptions};
 use proto::etcdserverpb::{
     AuthRoleAddRequest, AuthRoleGrantPermissionRequest, AuthRoleRevokePermissionRequest, AuthUserAddRequest,
-    AuthUserGrantRoleRequest, PutRequest,
+    AuthUserGrantRoleRequest,
 };
 use proto::methods::path;
 use testkit::{Member, grpc, put_request};

@@ -1,7 +1,6 @@
 //! A member whose write-ahead log was released replaces a large damaged store, while a client writes.
 
 use crate::memory::{self, MIB};
-use proto::etcdserverpb::PutRequest;
 use std::time::{Duration, Instant};
 use testkit::damage::{self, Log};
 use testkit::{Cluster, put_request};

@@ -1,7 +1,7 @@
 //! Requests that clients begin and never finish, and responses that they never read, on many connections.
 
 use crate::slow;
-use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
+use proto::etcdserverpb::{PutResponse, RangeRequest};
 use proto::methods::path;
 use testkit::http2::{Call, Client, frame};
 use testkit::{Cluster, http1, in_time, put_request};

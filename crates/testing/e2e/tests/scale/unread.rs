@@ -3,7 +3,7 @@
 use crate::memory::{self, MIB};
 use crate::slow;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use testkit::http2::{Client as RawClient, Reader, frame};
 use testkit::{in_time, put_request};
 

@@ -3,7 +3,7 @@
 use crate::memory::{self, MIB};
 use crate::slow;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use quorate_client::{Client, WatchStream};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

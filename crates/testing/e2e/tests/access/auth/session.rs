@@ -7,7 +7,7 @@ use proto::etcdserverpb::*;
 use proto::methods::path;
 use quorate_client::range::prefix_end;
 use std::rc::Rc;
-use testkit::{Member, get_request, grant_lease, grpc, put_request};
+use testkit::{Member, get_request, grpc, put_request};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 

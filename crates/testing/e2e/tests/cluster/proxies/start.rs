@@ -2,7 +2,7 @@
 
 use super::*;
 use testkit::certificates::{client_tls, unverified_tls};
-use testkit::{certificates, command};
+use testkit::{certificates, command, put};
 
 #[test]
 fn invalid_flags_are_refused_with_their_cause() {

@@ -4,6 +4,7 @@ use super::*;
 use futures_util::future::join_all;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use std::time::Duration;
+use testkit::put;
 use testkit::relay::{PASS, Piece, Relay, unchanged};
 use tokio::time::{sleep, sleep_until};
 

@@ -3,7 +3,7 @@
 use super::*;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use testkit::certificates::unverified_tls;
-use testkit::{certificates, command, manual};
+use testkit::{certificates, command, manual, put};
 
 /// Starts HAProxy in place of a member. It ends a stream that is `idle` for this time, and logs its path.
 async fn haproxy(cluster: &Cluster, to: &Member, options: &str, idle: &str) -> Member {

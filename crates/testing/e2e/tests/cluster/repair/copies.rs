@@ -3,7 +3,6 @@
 use super::support::{expect_refusal, expect_values, fill, flip};
 use crate::migration::restore;
 use crate::rejoin::{REJOIN, expect_voter};
-use proto::etcdserverpb::{PutRequest, RangeRequest};
 use rustix::io::Errno;
 use std::path::Path;
 use testkit::damage::{self, Log};

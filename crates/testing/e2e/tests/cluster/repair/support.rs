@@ -1,7 +1,7 @@
 //! Writes known values, damages them, and checks the result of the next start.
 
 use crate::records::{first_records, mark, records};
-use proto::etcdserverpb::{PutRequest, RangeRequest};
+use proto::etcdserverpb::RangeRequest;
 use testkit::damage::{self, Log};
 use testkit::{Cluster, Member, Stopped, command, get_request, ours, put_request, until};
 

@@ -4,7 +4,7 @@ use super::support::{SETTLED, doctor, expect_refusal, expect_values, fill, has_k
 use crate::SHORT;
 use crate::records::{mark, records};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use proto::etcdserverpb::{PutRequest, RangeRequest};
+use proto::etcdserverpb::RangeRequest;
 use testkit::damage::{self, Log, frame_ends};
 use testkit::manual::Page;
 use testkit::{Cluster, Member, command, http1, ours, put_request, until};

@@ -1,8 +1,7 @@
 //! With authentication disabled, clients that send credentials get the same responses as from etcd.
 
 use proto::etcdserverpb::{
-    AuthStatusRequest, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, PutRequest, PutResponse,
-    ResponseHeader,
+    AuthStatusRequest, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, PutResponse, ResponseHeader,
 };
 use proto::methods::path;
 use quorate_client::{Client, Config, Credentials};

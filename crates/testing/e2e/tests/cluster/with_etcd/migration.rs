@@ -1,7 +1,7 @@
 //! The cluster version and `etcdctl migration`, while a cluster moves from etcd to Quorate.
 
 use crate::migration::{HELD, await_version, cluster_version, etcdctl};
-use proto::etcdserverpb::{CompactionRequest, PutRequest};
+use proto::etcdserverpb::CompactionRequest;
 use testkit::load::Load;
 use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, put_request};
 

@@ -46,7 +46,7 @@ async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     let txn = TxnRequest {
         compare: vec![guard],
         success: vec![
-            op(Request::RequestPut(put_request(format!("{tag}/key0"), "swapped".to_owned()))),
+            op(Request::RequestPut(put_request(format!("{tag}/key0"), "swapped"))),
             op(Request::RequestDeleteRange(DeleteRangeRequest {
                 key: format!("{tag}/key1").into(),
                 ..Default::default()
@@ -61,10 +61,7 @@ async fn one_of_each(client: &Client, tag: &str, lease: i64) {
     assert_eq!(found(format!("{tag}/key1")).await, None);
 
     client.lease_grant(LeaseGrantRequest { id: lease, ttl: 600 }).await.expect("a lease");
-    client
-        .put(PutRequest { lease, ..put_request(format!("{tag}/leased"), "with a lease".to_owned()) })
-        .await
-        .expect("a put");
+    client.put(PutRequest { lease, ..put_request(format!("{tag}/leased"), "with a lease") }).await.expect("a put");
     let renewed = client.lease_keep_alive_once(lease).await.expect("a renewal");
     assert_eq!((renewed.id, renewed.ttl), (lease, 600));
     let left =

@@ -379,7 +379,7 @@ async fn token_while_auth_off() {
 async fn text_no_utf8() {
     for (side, cluster) in sides("utf8", 1, no_flags).await {
         // Has the wire format of an AuthenticateRequest with a name and password.
-        let request = put_request(b"\xff"[..], "x");
+        let request = put_request(b"\xff", "x");
         let channel = grpc::channel(&cluster.members[0]);
         let answer = grpc::unary::<_, AuthenticateResponse>(&channel, path::AUTHENTICATE, request).await;
         let refused = answer.expect_err("no token");

@@ -4,7 +4,7 @@ use super::support::*;
 use quorate_client::Op;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use testkit::{http1, our_program};
+use testkit::{http1, our_program, put};
 
 #[tokio::test]
 async fn keys_keep_leases_that_ended_before_the_restore() {

@@ -2,7 +2,7 @@
 
 use super::support::*;
 use std::path::{Path, PathBuf};
-use testkit::{damage, our_program};
+use testkit::{damage, our_program, put};
 
 type Fault = fn(&Path);
 

@@ -2,7 +2,7 @@
 
 use super::support::*;
 use std::path::PathBuf;
-use testkit::our_program;
+use testkit::{our_program, put};
 
 /// Recipients and their identities. They protect nothing.
 pub const KEYS: [(&str, &str); 2] = [

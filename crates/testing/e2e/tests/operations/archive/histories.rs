@@ -10,7 +10,7 @@ use proto::etcdserverpb::{LeaseTimeToLiveRequest, RequestOp, TxnRequest};
 use quorate_client::{Client, Compare, KeyValue, Op};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use testkit::{Cluster, our_program, ours};
+use testkit::{Cluster, our_program, ours, put};
 
 /// The requests between two faults.
 const ROUND: usize = 30;

@@ -3,7 +3,7 @@
 use super::support::*;
 use proto::etcdserverpb::MemberListRequest;
 use std::fs;
-use testkit::{Cluster, ELECTION, ELECTIONS, Member, http1, our_program, until};
+use testkit::{Cluster, ELECTION, ELECTIONS, Member, http1, our_program, put, until};
 
 /// Those of the Helm chart.
 const FLAGS: [&str; 5] =

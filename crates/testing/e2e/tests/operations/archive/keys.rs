@@ -1,7 +1,7 @@
 //! `history`, `diff` and `revert` with `--archive`.
 
 use super::support::*;
-use testkit::our_program;
+use testkit::{our_program, put};
 
 async fn values(client: &quorate_client::Client) -> Vec<String> {
     let pair = |kv: &quorate_client::KeyValue| format!("{}={}", kv.key.escape_ascii(), kv.value.escape_ascii());

@@ -5,7 +5,7 @@ use crate::inspect::relays::{Fault, behind_relays, sender};
 use quorate_client::Client;
 use std::path::Path;
 use testkit::archiver::{Archiver, toggle_outage};
-use testkit::{Cluster, our_program};
+use testkit::{Cluster, our_program, put};
 
 #[tokio::test]
 async fn a_member_that_is_cut_off_is_not_current() {

@@ -4,7 +4,7 @@ use super::support::*;
 use quorate_client::Client;
 use std::path::PathBuf;
 use testkit::archiver::Archiver;
-use testkit::{Cluster, our_program, until};
+use testkit::{Cluster, our_program, put, until};
 
 #[tokio::test]
 async fn retention_keeps_the_last_state_other_clusters_and_foreign_files() {

@@ -9,7 +9,7 @@ use super::support::*;
 use crate::inspect::support::{PATIENT, etcdctl};
 use quorate_client::Client;
 use std::time::Duration;
-use testkit::{Cluster, our_program, until};
+use testkit::{Cluster, our_program, put, until};
 
 impl Archive {
     /// An archive whose commands inherit no proxy and no keys from the machine. An empty variable counts as absent.

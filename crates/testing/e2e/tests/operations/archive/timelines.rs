@@ -2,7 +2,7 @@
 
 use super::support::*;
 use rustix::process::Signal;
-use testkit::our_program;
+use testkit::{our_program, put};
 
 #[tokio::test]
 async fn two_archivers_share_a_location() {

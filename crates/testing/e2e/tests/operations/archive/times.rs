@@ -1,7 +1,7 @@
 //! Restores to a time.
 
 use super::support::*;
-use testkit::our_program;
+use testkit::{our_program, put};
 
 #[tokio::test]
 async fn a_time_gives_the_last_write_before_it() {

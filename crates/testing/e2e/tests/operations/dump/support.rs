@@ -73,7 +73,7 @@ impl Store {
 
     /// Returns the revision.
     pub async fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> i64 {
-        support::put(&self.0.client(), key, value).await
+        testkit::put(&self.0.client(), key, value).await
     }
 
     /// Returns the id of a new lease.

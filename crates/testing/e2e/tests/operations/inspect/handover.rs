@@ -2,7 +2,7 @@
 
 use super::relays::{Fault, behind_relays, sender};
 use super::support::{PATIENT, ROOT, enable_auth, etcdctl};
-use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use quorate_client::Client;
 use std::time::{Duration, Instant};
 use testkit::{Cluster, ELECTION, ELECTIONS, Member, SlowDisk, get_request, http1, put, put_request, until};

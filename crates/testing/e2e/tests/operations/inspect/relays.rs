@@ -34,19 +34,23 @@ pub async fn behind_relays(mut cluster: Cluster) -> (Cluster, watch::Sender<Rule
 
 async fn relay(mut connection: Connection, number: usize, mut rule: watch::Receiver<Rule>) -> std::io::Result<()> {
     let head = connection.head().await?;
+    let fault = rule.borrow_and_update()(number, &head);
+    let (faults, mut changes) = watch::channel(fault);
 
-    let mut changes = rule.clone();
-    let own_head = head.clone();
+    let reset = async {
+        while *faults.borrow() != Fault::Reset && rule.changed().await.is_ok() {
+            faults.send_replace(rule.borrow_and_update()(number, &head));
+        }
+    };
     let respond = async move |_: &mut Piece| {
-        drop(changes.wait_for(|rule| rule(number, &own_head) != Fault::Stall).await);
-        if changes.borrow()(number, &own_head) == Fault::Delay {
+        if changes.wait_for(|fault| *fault != Fault::Stall).await.is_ok_and(|fault| *fault == Fault::Delay) {
             tokio::time::sleep(Duration::from_millis(250)).await;
         }
         PASS
     };
     tokio::select! {
         biased;
-        _ = rule.wait_for(|rule| rule(number, &head) == Fault::Reset) => Ok(()),
+        () = reset => Ok(()),
         forwarded = connection.filter(unchanged, respond) => forwarded,
     }
 }

@@ -1,7 +1,5 @@
 //! Runs `etcdctl` against a cluster.
 
-use proto::etcdserverpb::PutRequest;
-use quorate_client::Client;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;

@@ -2,7 +2,7 @@
 
 use super::restores::restore;
 use super::{Setup, expect_logged, members, probe};
-use proto::etcdserverpb::{PutRequest, PutResponse};
+use proto::etcdserverpb::PutResponse;
 use proto::methods::path;
 use testkit::{http2, put_request, until};
 

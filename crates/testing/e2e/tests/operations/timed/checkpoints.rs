@@ -2,7 +2,7 @@
 //!
 //! Quorate's members are the example `checkpointing_member`.
 
-use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest};
 use quorate_client::Client;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,7 +1,6 @@
 //! Peer connections over TLS and unix sockets.
 
 use crate::caller::{get, handshake, socket_directory, tcp};
-use proto::etcdserverpb::PutRequest;
 use testkit::certificates::{authority, flags, sign};
 use testkit::{Cluster, Member, put_request};
 

@@ -2,7 +2,7 @@
 
 use crate::caller::{has, put};
 use prost::Message;
-use proto::etcdserverpb::{LeaseTimeToLiveRequest, PutRequest, PutResponse, RangeRequest, RangeResponse};
+use proto::etcdserverpb::{LeaseTimeToLiveRequest, PutResponse, RangeRequest, RangeResponse};
 use proto::methods::path;
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 use std::path::PathBuf;
@@ -142,14 +142,14 @@ mod timed {
     use super::*;
     use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse};
     use std::time::Duration;
-    use testkit::relay::{Relay, pausing, unchanged};
+    use testkit::relay::Relay;
 
     /// The follower has three connections for renewals, so the last ones wait for more than two election timeouts.
     #[tokio::test]
     async fn renewals_that_wait_for_a_connection_succeed() {
         let mut cluster = Cluster::plan("waiting-renewals", 2, &["--election-timeout", "1000"]);
-        Relay::before_peer(&mut cluster.members[0], cluster.ports.port(4), async |mut connection| {
-            connection.filter(pausing(Duration::from_millis(50)), unchanged).await
+        Relay::before_peer(&mut cluster.members[0], cluster.ports.port(4), |connection| {
+            connection.pause(Duration::from_millis(50), Duration::ZERO)
         })
         .await;
         limit(&mut cluster.members[1], LIMIT);

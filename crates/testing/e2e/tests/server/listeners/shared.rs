@@ -1,7 +1,7 @@
 //! Plain text and TLS on one port, each with HTTP/1 and HTTP/2.
 
 use crate::caller::{get, handshake, has, http2, put, tcp};
-use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
+use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::methods::path;
 use testkit::certificates::{authority, flags, sign};
 use testkit::http2::Client;

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use prost::Message;
-use proto::etcdserverpb::RangeRequest;
 use proto::methods::path;
 use tokio::io::AsyncWriteExt;
 

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use flate2::write::GzEncoder;
 use http::Request;
 use prost::Message;
-use proto::etcdserverpb::PutRequest;
 use proto::methods::path;
 
 use super::background::BackgroundClient;

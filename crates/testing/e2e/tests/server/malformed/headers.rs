@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use prost::Message;
-use proto::etcdserverpb::{RangeRequest, RangeResponse};
+use proto::etcdserverpb::RangeResponse;
 use proto::methods::path;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;

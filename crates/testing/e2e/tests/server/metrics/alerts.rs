@@ -7,10 +7,8 @@ use proto::etcdserverpb::CompactionRequest;
 use quorate_client::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
-use testkit::relay::{Relay, pausing, unchanged};
+use testkit::relay::Relay;
 use testkit::{Cluster, ELECTIONS, Member, until};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
-use tokio::net::{TcpListener, TcpStream};
 
 const FAILED_CODES: [&str; 7] =
     ["Unknown", "FailedPrecondition", "ResourceExhausted", "Internal", "Unavailable", "DataLoss", "DeadlineExceeded"];
@@ -172,8 +170,8 @@ async fn slow_syncs_commits_and_requests(program: PathBuf) {
 
 async fn member_communication_slow(program: PathBuf) {
     let mut cluster = Cluster::plan_of("alerts", vec![program; 3], &[]);
-    Relay::before_peer(&mut cluster.members[0], cluster.ports.port(6), async |mut connection| {
-        connection.filter(unchanged, pausing(Duration::from_millis(250))).await
+    Relay::before_peer(&mut cluster.members[0], cluster.ports.port(6), |connection| {
+        connection.pause(Duration::ZERO, Duration::from_millis(250))
     })
     .await;
     cluster.start_all();

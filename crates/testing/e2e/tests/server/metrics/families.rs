@@ -2,7 +2,7 @@
 
 use super::page::Page;
 use super::rules;
-use proto::etcdserverpb::{AlarmRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::AlarmRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use testkit::{Cluster, get_request, http1, put_request};
 

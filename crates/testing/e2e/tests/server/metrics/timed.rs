@@ -1,7 +1,6 @@
 //! Without a majority, proposals are counted as failed even if their clients time out first.
 
 use super::page::Page;
-use proto::etcdserverpb::{PutRequest, RangeRequest};
 use quorate_client::Error;
 use std::time::Duration;
 use testkit::{Cluster, ELECTIONS, get_request, put_request, until};

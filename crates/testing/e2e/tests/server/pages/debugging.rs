@@ -2,7 +2,6 @@
 
 use flate2::read::GzDecoder;
 use http::StatusCode;
-use proto::etcdserverpb::{PutRequest, RangeRequest};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::Read;

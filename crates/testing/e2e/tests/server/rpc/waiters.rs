@@ -3,8 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseLeasesRequest, LeaseLeasesResponse, PutRequest, PutResponse,
-    WatchCreateRequest,
+    LeaseGrantRequest, LeaseGrantResponse, LeaseLeasesRequest, LeaseLeasesResponse, PutResponse, WatchCreateRequest,
 };
 use proto::methods::path;
 use proto::mvccpb::event::EventType;

@@ -1,6 +1,5 @@
 //! Quorate and etcd members in one cluster, with peer TLS.
 
-use proto::etcdserverpb::PutRequest;
 use std::path::PathBuf;
 use testkit::certificates::Certificates;
 use testkit::{Cluster, Scratch, appears, etcd_3_5, etcd_3_7, our_program, put_request};

@@ -1,6 +1,5 @@
 //! A member without data never begins in silence beside data that may be its own.
 
-use proto::etcdserverpb::{PutRequest, RangeRequest};
 use rustix::process::geteuid;
 use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
 use std::fs::{self, Permissions};

@@ -3,7 +3,7 @@
 use super::{start, stored};
 use crate::single::Single;
 use futures_util::future::join_all;
-use proto::etcdserverpb::{AlarmRequest, DeleteRangeRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{AlarmRequest, DeleteRangeRequest, RangeRequest};
 use testkit::v2::{self, succeed, wait};
 use testkit::{put_request, until};
 
@@ -46,7 +46,7 @@ async fn the_stored_format_is_stable() {
 async fn other_values_below_the_prefix_are_keys() {
     let member = start(&[]).await;
     for (key, value) in [("keys/a", "dir text"), ("keys//b", ""), ("keys/c/orphan", ""), ("offset", "5000")] {
-        member.client().put(put_request(&format!("/quorate/v2/{key}"), value)).await.expect("a put");
+        member.client().put(put_request(format!("/quorate/v2/{key}"), value)).await.expect("a put");
     }
     let listed = succeed(member.client_port, "GET /?recursive=true").await;
     let expected = serde_json::json!([{ "key": "/a", "value": "dir text", "modifiedIndex": 2, "createdIndex": 2 }]);
@@ -91,7 +91,7 @@ async fn a_ttl_ends_after_a_restart_and_during_the_nospace_alarm() {
 async fn keys_that_are_too_long_to_remove_do_not_stop_the_expiry_of_others() {
     let member = start(&["--max-request-bytes=2000"]).await;
     let client = member.client();
-    let expired = |number| client.put(put_request(&format!("/quorate/v2/keys/{number:01500}"), "file 0 0 set 1\n"));
+    let expired = |number| client.put(put_request(format!("/quorate/v2/keys/{number:01500}"), "file 0 0 set 1\n"));
     assert!(join_all((0..520).map(expired)).await.iter().all(Result::is_ok));
     let mut events = wait(member.client_port, "/a?wait=true&stream=true").await;
     succeed(member.client_port, "PUT /a?ttl=0").await;

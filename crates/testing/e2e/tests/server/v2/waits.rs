@@ -1,7 +1,7 @@
 //! Waits for changes that follow the request, and expiry.
 
 use super::start;
-use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
+use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest};
 use testkit::v2::{self, succeed, wait};
 use testkit::{put_request, until};
 

@@ -1,8 +1,7 @@
 //! `snapshot save` writes a complete file or none.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::io::Read;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use testkit::relay::{CUT, Flow, PASS, Piece, Relay, unchanged};

@@ -5,7 +5,7 @@ use crate::archive::support::*;
 use std::time::Duration;
 use testkit::certificates::{authority, sign};
 use testkit::load::Load;
-use testkit::{Member, Ports, http1, our_program, project_root, until, within};
+use testkit::{Member, Ports, http1, our_program, project_root, put, until, within};
 
 /// The credentials and the bucket are those of backup.md.
 const USER: &str = "KEY-ID";

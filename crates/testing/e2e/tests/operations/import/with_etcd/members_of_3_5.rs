@@ -1,7 +1,7 @@
 //! The database of etcd 3.5.1 lists members as they were added. Quorate must get the true list.
 
 use crate::import::{files, refused};
-use proto::etcdserverpb::{Member, MemberListRequest, PutRequest};
+use proto::etcdserverpb::{Member, MemberListRequest};
 use testkit::{Cluster, put_request, until};
 
 async fn list(cluster: &Cluster, number: usize) -> Vec<Member> {

@@ -1,7 +1,7 @@
 //! Backups of a real etcd, restored with either etcdutl and served by either Quorate or etcd.
 
 use crate::import::restore;
-use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
+use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use std::path::{Path, PathBuf};
 use testkit::{Cluster, Scratch, command, get_request, in_time, put_request};
 
