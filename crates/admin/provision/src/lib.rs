@@ -50,6 +50,7 @@ pub use remove::{remove_client, remove_member};
 pub use replaced::{FormerHost, Position, Recovery, Replaced};
 pub use restore::{Backup, Layout, first_revision};
 pub use rotate::{Checks, Rotation, Step, rotate};
+pub use running::reason;
 pub use settings::Settings;
 pub use shared::{Shared, VARIABLES_FILE, store_variables};
 pub use texts::{STATE_DIRECTORY, joining};

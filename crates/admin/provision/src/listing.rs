@@ -25,8 +25,8 @@ pub struct MemberFolder {
 
 /// The folder of an application, or of the operator.
 pub struct ClientFolder {
-    /// The user that its certificate names.
-    pub user: String,
+    /// Its name is that of the user.
+    pub holder: Holder,
     /// When that certificate expires.
     pub expiry: SystemTime,
 }
@@ -64,7 +64,7 @@ impl Admin {
         let read = |folder: folders::Folder| {
             let (_, certificate) = pair(&folder.path).read()?;
             let expiry = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(certificate.not_after.unsigned_abs());
-            Ok(ClientFolder { user: folder.holder.name, expiry })
+            Ok(ClientFolder { holder: folder.holder, expiry })
         };
         clients.map(read).collect()
     }

@@ -1,6 +1,6 @@
 //! Asks the running cluster, and keeps its revocations and those of the admin folder alike.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::select_ok;
@@ -174,6 +174,29 @@ pub fn client(admin: &Admin, endpoints: Vec<String>, authorities: PathBuf) -> Re
     let Pair { certificate, key } = pair(&admin.path);
     let tls = Tls::default().with_authorities(authorities).with_pair(certificate, key);
     Client::new(Config::to(endpoints).with_tls(tls).with_timeout(TIMEOUT)).map_err(Error::Connection)
+}
+
+impl Admin {
+    /// A client as root whose connections go to this socket, and must reach a member with a certificate for `host`.
+    pub fn client_through(&self, socket: &Path, host: &str) -> Result<Client> {
+        let Pair { certificate, key } = pair(&self.path);
+        let mut tls =
+            Tls::default().with_authorities(trusted_file(&self.path, Port::Client)).with_pair(certificate, key);
+        tls.server_name = Some(host.to_owned());
+
+        let config = Config::to([format!("unixs://{}", socket.display())]).with_tls(tls).with_timeout(TIMEOUT);
+        Client::new(config).map_err(Error::Connection)
+    }
+
+    /// Renews the operator's certificate if that is due.
+    pub fn renew_own_certificate(&self) -> Result<()> {
+        issue::renew_operator(self)
+    }
+}
+
+/// Why a request has failed, without the endpoint.
+pub fn reason(error: &quorate_client::Error) -> String {
+    troubles(error).first().map_or_else(|| error.to_string(), |trouble| trouble.reason.clone())
 }
 
 fn root_client(admin: &Admin) -> Result<Client> {

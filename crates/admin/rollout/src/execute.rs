@@ -19,6 +19,9 @@ use crate::{Report, files, wanted};
 const SETTLING: Duration = Duration::from_secs(3);
 /// The time for a cluster to become able to lose a member again.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
+/// A member that is healthy and refuses clients for this long gets its previous settings back.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(15);
+const BASELINE_ATTEMPTS: usize = 2;
 
 /// One execution.
 struct Run<'r, 'a> {
@@ -100,11 +103,12 @@ impl Run<'_, '_> {
         }
 
         // When a folder has changed, only a record can tell that its host has not.
-        for change in plan.changes().chain(&plan.deferred).filter(|change| change.has_work()) {
+        for change in plan.changes().chain(&plan.deferred).chain(&plan.skipped).filter(|change| change.has_work()) {
             self.accept(change.host)?;
         }
 
         let Some(operator) = &self.rollout.operator else { return Ok(()) };
+        operator.admin.renew_own_certificate()?;
         if !self.rollout.options.ssh.is_empty() {
             operator.destinations.write(operator.admin)?;
         }
@@ -112,23 +116,15 @@ impl Run<'_, '_> {
         members.try_for_each(|(number, host, _)| wanted::save(host, &self.rollout.folders[number], &operator.shared))
     }
 
-    /// Gives the folder a new id. A host whose record is not from this folder gets one that has its files as they are.
+    /// A member that was installed by hand gets a record that has its files as they are.
     fn accept(&mut self, number: usize) -> Result<()> {
         let situation = &self.rollout.situation;
         let host = self.host(number);
-        let is_known = situation.record(host).is_some_and(|record| record.is_from(self.wanted(number)));
-        let mut current = situation.own(host).filter(|_| !is_known).map(|installed| installed.files.clone());
-        current.iter_mut().for_each(|files| files.retain(|name, _| self.wanted(number).files.contains_key(name)));
+        let (Some(installed), None) = (situation.own(host), situation.record(host)) else { return Ok(()) };
 
-        if let (Some(_), Role::Member(wanted)) =
-            (&self.rollout.operator, &mut self.rollout.situation.hosts[number].role)
-        {
-            wanted::add_id(wanted, &self.rollout.folders[number])?;
-        }
-
-        let Some(files) = current else { return Ok(()) };
-        let token = self.rollout.situation.token.clone();
-        self.call(number, Request::Accept { token, id: self.wanted(number).applied.last().cloned(), files })
+        let mut files = installed.files.clone();
+        files.retain(|name, _| self.wanted(number).files.contains_key(name));
+        self.call(number, Request::Accept { token: situation.token.clone(), files })
     }
 
     /// Stops all members that are in the way, and only then moves their folders aside.
@@ -195,11 +191,10 @@ impl Run<'_, '_> {
             self.send_data(number)?;
         }
 
-        let Wanted { location, files, applied, .. } = self.wanted(number).clone();
+        let Wanted { location, files, .. } = self.wanted(number).clone();
         let installation = Installation {
             location,
             token: self.rollout.situation.token.clone(),
-            id: applied.last().cloned(),
             files,
             seen: self.rollout.situation.own(self.host(number)).map(|installed| installed.files.clone()),
             obsolete: change.obsolete.clone(),
@@ -250,6 +245,9 @@ impl Run<'_, '_> {
         if let Some(absence) = self.await_return(&started, needs_quorum)? {
             return Err(self.give_up(changes, absence));
         }
+        if let Some(absence) = changes.iter().find_map(|change| self.await_service(change)) {
+            return Err(self.give_up(changes, absence));
+        }
 
         for change in changes {
             self.call::<()>(change.host, Request::Commit)?;
@@ -267,6 +265,7 @@ impl Run<'_, '_> {
             };
             let change = changes.remove(changes.iter().position(|change| !leads(change)).unwrap_or(0));
 
+            let has_served = self.serves_before(&change, &health);
             self.await_safe_restart(&change)?;
             self.install(&change)?;
             self.await_safe_restart(&change)?;
@@ -276,6 +275,10 @@ impl Run<'_, '_> {
             if let Some(absence) = self.await_return(&[(&change, unit_status)], true)? {
                 return Err(self.give_up(std::slice::from_ref(&change), absence));
             }
+            if has_served && let Some(absence) = self.await_service(&change) {
+                return Err(self.give_up(std::slice::from_ref(&change), absence));
+            }
+
             self.call::<()>(change.host, Request::Commit)?;
             self.done(change.host, if change.is_running { "restarted" } else { "started" });
         }
@@ -346,6 +349,36 @@ impl Run<'_, '_> {
         Ok(None)
     }
 
+    /// Whether a client is served by this member, or by the others if it is down. If not, the change may be the remedy,
+    /// and may work only once all members have it.
+    fn serves_before(&mut self, change: &Change, health: &Health) -> bool {
+        let is_voter =
+            |wanted: &Wanted| health.at(&wanted.peer_url).is_some_and(|it| !it.is_learner && health.is_up(it));
+        let voters =
+            self.rollout.situation.members().filter(|(_, host, wanted)| host.found.is_ok() && is_voter(wanted));
+        let Some((number, ..)) = voters.max_by_key(|(number, ..)| *number == change.host) else { return false };
+
+        // A moment without a leader must not excuse the member from the test after its restart.
+        (0..BASELINE_ATTEMPTS).any(|_| self.rollout.read_and_write(number).is_ok())
+    }
+
+    /// Waits until a client can read and write at a member that has returned. A learner serves none.
+    fn await_service(&mut self, change: &Change) -> Option<Absence> {
+        if self.health().is_some_and(|health| health.at(&change.peer_url).is_some_and(|member| member.is_learner)) {
+            return None;
+        }
+
+        self.progress(change.host, "trying it as a client");
+        let deadline = Instant::now() + SERVICE_TIMEOUT.min(self.wait);
+        loop {
+            let error = self.rollout.read_and_write(change.host).err()?;
+            if Instant::now() >= deadline {
+                return Some(Absence { host: change.host, reason: format!("serves no client ({error})") });
+            }
+            std::thread::sleep(POLL);
+        }
+    }
+
     /// What a member that runs still lacks.
     fn lack(&self, change: &Change, unit_status: &UnitStatus, health: &Health) -> Option<&'static str> {
         let member = health.at(&change.peer_url).filter(|member| health.is_up(member));
@@ -402,6 +435,7 @@ impl Run<'_, '_> {
     fn finish(&mut self) -> Result<Vec<String>> {
         let situation = &mut self.rollout.situation;
         situation.decisions.adopt.clear();
+        situation.decisions.restarts = false;
         for (host, folder) in
             situation.hosts.iter_mut().zip(&self.rollout.folders).filter(|(host, _)| host.wanted().is_some())
         {

@@ -18,6 +18,8 @@ pub const SETTINGS: &str = "etcd.yaml";
 pub const VARIABLES: &str = "etcd.default";
 /// On a host, this is the unit. A folder has one only if it differs from Quorate's.
 pub const UNIT: &str = "etcd.service";
+/// That of the package.
+pub const UNIT_TEXT: &str = include_str!("../../../../deploy/systemd/etcd.service");
 pub const PEER_AUTHORITIES: &str = "authority/peer-ca.pem";
 pub const CLIENT_AUTHORITIES: &str = "authority/client-ca.pem";
 pub const LEDGER: &str = "authority/ledger";

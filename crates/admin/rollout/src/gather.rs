@@ -342,9 +342,10 @@ fn check_names(situation: &Situation) -> Result<()> {
         }
     }
 
-    let Decisions { adopt, discard, lost, .. } = &situation.decisions;
+    let Decisions { adopt, discard, lost, only, .. } = &situation.decisions;
     check_known(situation, adopt)?;
     check_known(situation, discard)?;
+    check_known(situation, only)?;
     // A lost host is forgotten after the first run, and that command line must still work.
     if situation.hosts.iter().any(|host| host.wanted().is_none()) {
         check_known(situation, lost)?;

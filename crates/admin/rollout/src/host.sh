@@ -2,6 +2,7 @@
 # Each read waits for an answer to the line before it, so no command takes input that is meant for a later one.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export PATH QUORATE_HOST_ROLE=serve
+umask 022
 echo "quorate machine $(uname -m)"
 read -r digest bytes || exit
 

@@ -12,6 +12,7 @@
 //!
 //! This crate must never print, delete a member's data, or put a secret into a message.
 
+mod client;
 mod destinations;
 mod error;
 mod execute;
@@ -34,7 +35,7 @@ pub use gather::{Options, Rollout};
 pub use machine::host_main;
 pub use plan::Plan;
 pub use situation::Decisions;
-pub use status::{HostStatus, Status};
+pub use status::{Application, HostStatus, Status};
 pub use survivors::{Survivor, Survivors};
 
 /// Receives a sentence about each step.

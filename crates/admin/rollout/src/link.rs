@@ -21,6 +21,20 @@ use crate::wire::{self, GREETING, HEARTBEAT, Offer, Request};
 const SCRIPT: &str = include_str!("host.sh");
 /// A host that hangs or is switched off counts as lost after half a minute.
 const SSH_OPTIONS: [&str; 4] = ["-T", "-oConnectTimeout=10", "-oServerAliveInterval=5", "-oServerAliveCountMax=6"];
+/// A user's settings for interactive logins would replace the command, or open ports and share keys beside it.
+const NOT_INTERACTIVE: [&str; 6] = [
+    "-oRemoteCommand=none",
+    "-oClearAllForwardings=yes",
+    "-oPermitLocalCommand=no",
+    "-oControlMaster=no",
+    "-oForwardAgent=no",
+    "-oForwardX11=no",
+];
+/// OpenSSH has one exit code for all its failures. These messages show that the host has answered.
+const REJECTIONS: [&str; 4] =
+    ["Permission denied (", "Too many authentication failures", "Unable to negotiate", "Host key verification failed"];
+/// Another machine has answered, as when the address of a lost host is in use again.
+const OTHER_MACHINE: &str = "REMOTE HOST IDENTIFICATION HAS CHANGED";
 /// The lines that a login script or an older program may print before the expected one.
 const NOISE_LINES_MAX: usize = 1000;
 const ERROR_BYTES_MAX: u64 = 4096;
@@ -79,7 +93,7 @@ impl Link {
     fn spawn(host: &str, destination: &str) -> io::Result<Link> {
         let errors = tempfile::tempfile()?;
         let mut ssh = Command::new("ssh");
-        ssh.args(SSH_OPTIONS).args(["--", destination, "sh"]);
+        ssh.args(SSH_OPTIONS).args(NOT_INTERACTIVE).args(["--", destination, "sh"]);
         let mut child = ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
 
         let input = Box::new(BufReader::new(child.stdout.take().expect("it is a pipe")));
@@ -101,7 +115,18 @@ impl Link {
     fn failed_login(&mut self, destination: &str) -> Unlinked {
         // That is the exit code for the failures of `ssh` itself.
         match self.end() {
-            (Some(255), reason) => Unlinked::Unreachable(reason),
+            (Some(255), _) if self.errors().contains(OTHER_MACHINE) => {
+                Unlinked::Unreachable("a machine with another host key has its address".to_owned())
+            }
+            (Some(255), reason) => {
+                match self.errors().lines().rfind(|line| REJECTIONS.iter().any(|it| line.contains(it))) {
+                    Some(line) => Unlinked::Unusable(format!(
+                        "it answers, and the login fails ({}). Make `ssh {destination}` work, or give --ssh another user",
+                        line.trim().trim_end_matches('.')
+                    )),
+                    None => Unlinked::Unreachable(reason),
+                }
+            }
             (_, reason) => Unlinked::Unusable(format!(
                 "{destination} gives no access as root ({reason}). Give --ssh a user who is root, or who may run sudo \
                  without a password"
@@ -140,15 +165,22 @@ impl Link {
     fn end(&mut self) -> (Option<i32>, String) {
         *self.output.lock() = Box::new(io::sink());
         self.input = Box::new(io::empty());
-        let Some((child, errors)) = &mut self.ssh else { return (None, "it has ended".to_owned()) };
+        let Some((child, _)) = &mut self.ssh else { return (None, "it has ended".to_owned()) };
         let code = child.wait().ok().and_then(|status| status.code());
 
-        let bytes = errors.metadata().map_or(0, |found| found.len());
-        let mut tail = vec![0; bytes.min(ERROR_BYTES_MAX) as usize];
-        let _ = errors.read_exact_at(&mut tail, bytes.saturating_sub(ERROR_BYTES_MAX));
-        let text = String::from_utf8_lossy(&tail);
+        let text = self.errors();
         let last = text.lines().map(str::trim).rfind(|line| !line.is_empty());
         (code, last.unwrap_or("it has exited without a message").trim_end_matches('.').to_owned())
+    }
+
+    /// The end of what `ssh` has printed on its standard error.
+    fn errors(&self) -> String {
+        let Some((_, errors)) = &self.ssh else { return String::new() };
+        let bytes = errors.metadata().map_or(0, |found| found.len());
+
+        let mut tail = vec![0; bytes.min(ERROR_BYTES_MAX) as usize];
+        let _ = errors.read_exact_at(&mut tail, bytes.saturating_sub(ERROR_BYTES_MAX));
+        String::from_utf8_lossy(&tail).into_owned()
     }
 
     /// Sends a request, and returns its answer.

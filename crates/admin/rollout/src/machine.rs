@@ -6,14 +6,17 @@ mod data;
 mod facts;
 mod install;
 mod program;
+mod purge;
 mod record;
+mod relay;
+mod sandbox;
 mod survey;
 mod systemd;
 mod work;
 
 use std::fs::{File, TryLockError};
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -43,6 +46,8 @@ struct Machine {
     location: Option<PathBuf>,
     offered: Option<program::Offered>,
     listeners: Vec<TcpListener>,
+    /// The connection of [`Request::Relay`].
+    relayed: Option<TcpStream>,
 }
 
 /// Answers requests until the input ends.
@@ -87,6 +92,12 @@ impl Machine {
             }
             Request::UnitStatus => json(facts::unit_status(self.location.as_deref())),
             Request::Survey => json(survey::ask(self.member()?)),
+            Request::Relay { is_first, bytes } => {
+                if is_first {
+                    self.relayed = Some(relay::connect(self.member()?)?);
+                }
+                json(Ok(self.relayed.as_mut().map(|stream| relay::exchange(stream, &bytes)).unwrap_or_default()))
+            }
             Request::OfferSelf { digest } => {
                 self.offered = program::Offered::own(&digest)?;
                 json(Ok(self.offered.as_ref().map(|offered| &offered.offer)))
@@ -119,7 +130,7 @@ impl Machine {
             Request::Prepare { location, files } => {
                 json(in_time("preparing the archive", move || check::prepare(&location, &files)))
             }
-            Request::Accept { token, id, files } => json(record::accept(token, id, files)),
+            Request::Accept { token, files } => json(record::accept(token, files)),
             Request::Stop => json(systemd::stop()),
             Request::Position => json(self.member().map(data::position)),
             Request::SetAside { location, retired } => {

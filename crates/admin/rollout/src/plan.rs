@@ -45,12 +45,27 @@ impl Plan {
             }
         }
 
+        if !situation.decisions.only.is_empty() {
+            plan.restrict(situation, &mut changes);
+        }
         match situation.quorum() {
             Some(health) => plan.order(situation, health, changes),
             None => plan.bring_up(situation, changes),
         }
         plan.steps = text::steps(situation, &plan);
         plan
+    }
+
+    /// Keeps only the changes of the chosen hosts.
+    fn restrict(&mut self, situation: &Situation, changes: &mut Vec<Change>) {
+        if situation.quorum().is_none() {
+            self.obstacles.push("--only needs a cluster that has a quorum. Omit it".to_owned());
+        }
+
+        let is_other = |number: usize| !situation.hosts[number].is_in(&situation.decisions.only);
+        self.stops.retain(|number| !is_other(*number));
+        self.settled.retain(|number| !is_other(*number));
+        self.skipped = changes.extract_if(.., |change| is_other(change.host)).collect();
     }
 
     fn add_unlinked(&mut self, situation: &Situation, host: &Host, unlinked: &Unlinked) {

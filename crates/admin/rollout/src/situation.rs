@@ -20,8 +20,14 @@ pub struct Decisions {
     pub lost: Vec<String>,
     /// Whether a cluster that still works may be stopped.
     pub replaces_cluster: bool,
-    /// The program or the package to install. Without it, a host gets this program unless that may be a step back.
+    /// The program or the package to install.
     pub program: Option<PathBuf>,
+    /// Whether installed members get this program, unless that may be a step back.
+    pub upgrades: bool,
+    /// Whether members restart even if nothing has changed.
+    pub restarts: bool,
+    /// If it is not empty, all other hosts stay as they are.
+    pub only: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -60,7 +66,7 @@ pub enum Role {
 /// Why nothing is known about a host.
 #[derive(Clone, Debug)]
 pub enum Unlinked {
-    /// It may be off.
+    /// It may be off, or another machine may have its address.
     Unreachable(String),
     /// It has answered, and cannot be used.
     Unusable(String),
@@ -77,8 +83,6 @@ pub struct Wanted {
     pub saved: Files,
     /// The same with the common settings, the current members and the unit.
     pub files: Files,
-    /// The ids under which this folder was applied.
-    pub applied: Vec<String>,
     /// Whether the folder has the state `new`.
     pub is_new: bool,
     /// The size of the restored data in the folder.
@@ -157,13 +161,6 @@ impl Installed {
 
     pub fn ledger(&self) -> Ledger {
         Ledger::parse(Path::new(""), self.ledger.as_bytes()).unwrap_or_default()
-    }
-}
-
-impl Record {
-    /// Whether this copy of the folder has written it.
-    pub fn is_from(&self, wanted: &Wanted) -> bool {
-        self.id.as_ref().is_none_or(|id| wanted.applied.contains(id))
     }
 }
 

@@ -1,12 +1,16 @@
 //! What the hosts have, and what a run would change.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use proto::quoratepb::MemberSurvey;
+use provision::ClientFolder;
 
+use crate::error::Result;
 use crate::gather::Rollout;
 use crate::plan::Plan;
 use crate::situation::{Host, Presence, Situation, Unlinked, Wanted};
+use crate::wire::Installed;
 
 /// The state of a cluster and its hosts.
 #[derive(Debug)]
@@ -15,6 +19,8 @@ pub struct Status {
     pub summary: String,
     /// The hosts of the members.
     pub hosts: Vec<HostStatus>,
+    /// The users of the cluster, and those for which the operator has a folder.
+    pub applications: Vec<Application>,
     /// The age of the newest state in the archive, in seconds, if a member knows it.
     pub backup_age: Option<f64>,
     /// Why an archiver does not work.
@@ -38,9 +44,23 @@ pub struct HostStatus {
     pub certificate_end: Option<i64>,
 }
 
+/// A user of the cluster, or the folder of one.
+#[derive(Debug, Default)]
+pub struct Application {
+    /// The name of the user.
+    pub name: String,
+    /// `None` if the cluster cannot be asked, or has no such user.
+    pub roles: Option<Vec<String>>,
+    /// Whether the cluster refuses the certificate in the operator's folder.
+    pub is_revoked: bool,
+    /// When that certificate ends, in seconds since 1970.
+    pub certificate_end: Option<i64>,
+}
+
 impl Rollout<'_> {
     /// Unlike [`Rollout::plan`], this does not try the ports, so it cannot disturb another operator.
-    pub fn status(&self) -> Status {
+    pub fn status(&mut self) -> Result<Status> {
+        let applications = self.applications()?;
         let situation = &self.situation;
         let health = situation.health.as_ref();
         let ages = health.into_iter().flat_map(|health| health.observations()).filter_map(|observation| {
@@ -53,13 +73,45 @@ impl Rollout<'_> {
         for change in &plan.deferred {
             plan.steps.push(format!("{}: {}", situation.hosts[change.host].title(), change.describe(situation)));
         }
-        Status {
+        Ok(Status {
+            applications,
             summary: health.map_or("no member answers".to_owned(), |health| health.summary.clone()),
             hosts: situation.members().map(|(_, host, wanted)| host_status(situation, host, wanted)).collect(),
             backup_age: ages.reduce(f64::min),
             backup_failure: health.and_then(|health| health.archive_failure().cloned()),
             plan,
+        })
+    }
+
+    fn applications(&mut self) -> Result<Vec<Application>> {
+        let situation = &self.situation;
+        let is_up = |wanted: &Wanted| {
+            situation.quorum().is_some_and(|it| it.at(&wanted.peer_url).is_some_and(|own| it.is_up(own)))
+        };
+        let serving: Vec<usize> =
+            situation.members().filter(|(.., wanted)| is_up(wanted)).map(|(number, ..)| number).collect();
+        let users = serving.into_iter().find_map(|number| self.users(number));
+
+        let mut all = BTreeMap::new();
+        for (name, roles) in users.iter().flatten() {
+            all.insert(
+                name.clone(),
+                Application { name: name.clone(), roles: Some(roles.clone()), ..Application::default() },
+            );
         }
+
+        let situation = &self.situation;
+        let ledgers: Vec<_> =
+            situation.members().filter_map(|(_, host, _)| situation.own(host)).map(Installed::ledger).collect();
+        let admin = self.operator.as_ref().expect("only an operator asks for the status").admin;
+        for ClientFolder { holder, expiry } in admin.client_folders()? {
+            let application = all.entry(holder.name.clone()).or_default();
+            let is_deleted = users.is_some() && application.roles.is_none();
+            application.is_revoked = is_deleted || ledgers.iter().any(|ledger| ledger.is_revoked(&holder));
+            application.certificate_end = Some(inspect::seconds(expiry) as i64);
+            application.name = holder.name;
+        }
+        Ok(all.into_values().collect())
     }
 }
 

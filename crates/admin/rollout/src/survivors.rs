@@ -128,8 +128,8 @@ impl Rollout<'_> {
                 (Err(Unlinked::Unreachable(reason)), _) if answers => {
                     format!("{title} is not lost, because its member answers. ssh cannot reach it: {reason}")
                 }
-                (Err(Unlinked::Unreachable(_)), _) => {
-                    unconfirmed.extend((!is_lost).then_some(host));
+                (Err(Unlinked::Unreachable(reason)), _) => {
+                    unconfirmed.extend((!is_lost).then_some((host, reason)));
                     continue;
                 }
                 (_, Presence::Foreign | Presence::Sibling) => {
@@ -143,8 +143,13 @@ impl Rollout<'_> {
             return Err(Error::Failed(format!(
                 "{} cannot be reached, which does not prove a loss. Members that return would continue as a second \
                  cluster. Make sure that each of these hosts is off and stays so, and confirm that with --lost {}",
-                list(&unconfirmed.iter().map(|host| host.title()).collect::<Vec<_>>()),
-                unconfirmed.iter().map(|host| host.name.as_str()).collect::<Vec<_>>().join(",")
+                list(
+                    &unconfirmed
+                        .iter()
+                        .map(|(host, reason)| format!("{} ({reason})", host.title()))
+                        .collect::<Vec<_>>()
+                ),
+                unconfirmed.iter().map(|(host, _)| host.name.as_str()).collect::<Vec<_>>().join(",")
             )));
         }
         self.check_members()

@@ -8,28 +8,21 @@ use provision::{Settings, Shared, Warn};
 use tls::Issuer;
 
 use crate::error::{Error, Result, failed};
-use crate::files::{self, Files, SETTINGS, UNIT, VARIABLES};
+use crate::files::{self, Files, SETTINGS, UNIT, UNIT_TEXT, VARIABLES};
 use crate::plan::conflicts;
 use crate::situation::{Host, Situation, Wanted};
-
-const UNIT_TEXT: &str = include_str!("../../../../deploy/systemd/etcd.service");
-/// The file with [`Wanted::applied`], one on each line.
-const APPLIED: &str = ".applied";
-const APPLIED_MAX: usize = 1000;
 
 /// Reads a folder as it is.
 pub fn read(folder: &Path) -> Result<Wanted> {
     let saved = files::read_folder(folder)?;
     let settings = Settings::read(&folder.join(SETTINGS))?;
     let peer_url = settings.get("initial-advertise-peer-urls").and_then(|urls| urls.split(',').next());
-    let applied = fs::read_to_string(folder.join(APPLIED)).unwrap_or_default();
     Ok(Wanted {
         holder: Issuer::read(&folder.join("authority/peer-issuer.pem"))?.host(),
         peer_url: peer_url.ok_or_else(|| lacking(folder, SETTINGS, "initial-advertise-peer-urls"))?.trim().to_owned(),
         location: location(folder, &saved)?,
         files: saved.clone(),
         saved,
-        applied: applied.lines().map(str::to_owned).collect(),
         is_new: settings.get("initial-cluster-state").is_none_or(|state| state == "new"),
         data_bytes: restored_bytes(folder)?,
     })
@@ -72,7 +65,7 @@ pub fn files(
     let mut adopted = wanted.saved.clone();
     for name in conflicts(situation, host, &Wanted { files, ..wanted.clone() }) {
         let text = &host.installed().expect("only installed files conflict").files[&name];
-        let applied = situation.record(host).filter(|record| record.is_from(wanted));
+        let applied = situation.record(host);
         let text = match (name.as_str(), shared) {
             (SETTINGS, _) => {
                 adopt_settings(host, text, &adopted[SETTINGS], applied.and_then(|it| it.files.get(SETTINGS)))?
@@ -159,13 +152,6 @@ pub fn save(host: &Host, folder: &Path, shared: &Shared) -> Result<()> {
         }
     }
     Ok(shared.record(folder)?)
-}
-
-/// Gives the folder a new id, by which its host will tell it from other copies.
-pub fn add_id(wanted: &mut Wanted, folder: &Path) -> Result<()> {
-    wanted.applied.push(format!("{:016x}", fastrand::u64(..)));
-    wanted.applied.drain(..wanted.applied.len().saturating_sub(APPLIED_MAX));
-    Ok(tls::replace_files(&[(&folder.join(APPLIED), &format!("{}\n", wanted.applied.join("\n")), 0o644)])?)
 }
 
 /// Renames the restored data, so that no host gets it again. Returns its new path.

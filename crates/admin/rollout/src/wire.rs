@@ -37,6 +37,9 @@ pub enum Request {
     UnitStatus,
     /// The members as the installed one sees them: an encoded `SurveyResponse`.
     Survey,
+    /// `(Vec<u8>, bool)`: sends bytes to the member's client port, over a new connection if `is_first`. Returns what
+    /// has arrived since, and whether the connection is still open.
+    Relay { is_first: bool, bytes: Vec<u8> },
     /// `Option<Offer>`: offers the answering program for installation, if it has this digest.
     OfferSelf { digest: String },
     /// [`Offer`]: offers the program or the package that follows.
@@ -49,8 +52,8 @@ pub enum Request {
     Release,
     /// Creates the user and the archive's directory, and fails unless the member can use the archive.
     Prepare { location: PathBuf, files: Files },
-    /// Records that these files are applied, as the version `id`.
-    Accept { token: String, id: Option<String>, files: Files },
+    /// Records that these files are applied.
+    Accept { token: String, files: Files },
     /// Stops the unit, also for the next boot.
     Stop,
     /// `Position` of the stopped member.
@@ -79,7 +82,6 @@ pub enum Request {
 pub struct Installation {
     pub location: PathBuf,
     pub token: String,
-    pub id: Option<String>,
     /// All files, also those that do not change.
     pub files: Files,
     /// The files from which the plan was made, unless the folder is new to the host.
@@ -104,8 +106,16 @@ pub struct Facts {
     pub is_enabled: bool,
     /// Whether the unit runs the program of Quorate's Debian package.
     pub is_packaged: bool,
-    /// The file that the unit runs, or would.
+    /// Where Quorate's program is, or would be installed.
     pub program_path: PathBuf,
+    /// What the unit starts, if that is not this program.
+    pub foreign_command: Option<String>,
+    /// Whether a purge of Debian's etcd-server would delete files of the member.
+    #[serde(default)]
+    pub is_exposed_to_purge: bool,
+    /// Whether the answering program knows [`Request::Relay`].
+    #[serde(default)]
+    pub can_relay: bool,
     pub program: Option<Program>,
     /// The digest of the program that the member runs.
     pub running: Option<String>,
@@ -189,10 +199,8 @@ pub enum Data {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
-    /// The cluster to which the next three fields belong.
+    /// The cluster to which the next two fields belong.
     pub token: String,
-    /// The version of the operator's folder.
-    pub id: Option<String>,
     pub files: Files,
     pub unfinished: Option<Unfinished>,
     /// The digests of the programs, the current one last.
@@ -226,6 +234,8 @@ pub struct Checked {
     pub lacks_recipient: Option<bool>,
     /// Set if the archive is a directory on a disk of the host.
     pub local_archive: Option<LocalArchive>,
+    /// The quota of the store, if it has one.
+    pub quota_bytes: Option<u64>,
     /// Set if there is too little space.
     pub space_error: Option<String>,
 }

@@ -11,7 +11,7 @@ mod signing;
 
 pub use hosts::{HostIssuer, LOOPBACK, host_name, is_below};
 pub(crate) use parameters::{authority_parameters, leaf_parameters};
-pub use rotation::authority_ids;
+pub use rotation::{authority_ids, issue_time};
 
 use crate::files::{self, PEM_BYTES_MAX};
 use crate::holder::{Holder, HolderKind, parsed};

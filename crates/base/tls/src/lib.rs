@@ -41,7 +41,9 @@ pub use handshakes::Handshakes;
 pub use hello::{DIAGNOSIS, offers_only_http2};
 pub use holder::{Holder, HolderKind, Remote};
 pub use identity::{Expiry, Pair};
-pub use issuer::{HostIssuer, ISSUED_LIFETIMES, Issued, Issuer, LOOPBACK, Subject, authority_ids, host_name, is_below};
+pub use issuer::{
+    HostIssuer, ISSUED_LIFETIMES, Issued, Issuer, LOOPBACK, Subject, authority_ids, host_name, is_below, issue_time,
+};
 pub use key_block::KeyBlock;
 pub use ledger::{HOLDER_ROLE, LEDGER_FILE, Ledger};
 pub use presented::Presented;

@@ -11,6 +11,8 @@ pub enum Exit {
     Error,
     /// The client could not be created, or a lease request failed.
     BadConnection,
+    /// With `--exit-code`: changes are pending.
+    Pending,
     /// Invalid interactive input.
     InvalidInput,
     /// A value, or an output format, that is not supported.
@@ -34,7 +36,7 @@ impl Exit {
     pub fn code(self) -> u8 {
         match self {
             Exit::Error => 1,
-            Exit::BadConnection => 2,
+            Exit::BadConnection | Exit::Pending => 2,
             Exit::InvalidInput => 3,
             Exit::BadFeature => 4,
             Exit::Interrupted => 5,

@@ -45,7 +45,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("archive", "quorate-client offline store bolt proto"),
     ("past", "changes archive quorate-client proto"),
     ("provision", "archive inspect offline quorate-client proto"),
-    ("rollout", "provision archive config peer net telemetry inspect offline member proto"),
+    ("rollout", "provision archive config peer net telemetry inspect offline member quorate-client proto"),
     ("cmdline", "inspect quorate-client proto"),
     ("etcdutl", "cmdline rollout provision past changes archive inspect quorate-client offline"),
     ("etcdctl", "etcdutl cmdline config past changes archive inspect offline quorate-client proto"),

@@ -17,6 +17,7 @@ use telemetry::logging::{Level, Record};
 
 use super::account::Account;
 use super::facts;
+use super::sandbox::Sandbox;
 use super::systemd::Unit;
 use super::work::in_time;
 use crate::error::{Error, Result, failed};
@@ -42,10 +43,16 @@ pub fn all(
     };
 
     let data = location.join(&config.data_dir);
+    let sandbox = Sandbox::of(files);
+    let in_sandbox = archive_directory(&config).map_or(Ok(()), |path| sandbox.check("the archive", path));
     let mut checked = Checked {
-        errors: Vec::from_iter(archive::check_mounted(&data).err().map(|error| error.to_string())),
+        errors: path_errors(location, &config, &sandbox),
+        quota_bytes: config.quota_bytes,
         warnings: records.iter().filter(|record| record.level == Level::Warn).map(warning).collect(),
-        archive_error: try_archive(&config, files, Account::find()).err().map(|error| error.to_string()),
+        archive_error: try_archive(&config, files, Account::find())
+            .err()
+            .map(|error| error.to_string())
+            .or(in_sandbox.err()),
         lacks_recipient: Some(
             config.archive_location.is_some()
                 && !config.archives_with_recipients()
@@ -76,6 +83,42 @@ pub fn all(
         }
     }
     Ok((checked, listeners))
+}
+
+fn archive_directory(config: &Config) -> Option<&Path> {
+    config.archive_location.as_deref().filter(|it| !it.contains("://")).map(Path::new)
+}
+
+/// Why the member could not write its files.
+fn path_errors(location: &Path, config: &Config, sandbox: &Sandbox) -> Vec<String> {
+    let mut errors =
+        Vec::from_iter(archive::check_mounted(&location.join(&config.data_dir)).err().map(|it| it.to_string()));
+
+    let paths = [
+        ("data-dir", Some(&config.data_dir)),
+        ("wal-dir", config.wal_dir.as_ref()),
+        ("audit-log", config.audit_log.as_ref()),
+    ];
+    for (name, path) in paths.into_iter().filter_map(|(name, path)| Some((name, location.join(path?)))) {
+        errors.extend(sandbox.check(name, &path).err().or_else(|| unwritable(name, &path, location)));
+    }
+    errors
+}
+
+/// An installation gives the member its own folder, and no other.
+fn unwritable(name: &str, path: &Path, location: &Path) -> Option<String> {
+    if path.starts_with(location) || path.starts_with(provision::STATE_DIRECTORY) {
+        return None;
+    }
+
+    let existing = path.ancestors().find(|it| it.exists())?;
+    let may_write = || Ok(rustix::fs::access(existing, rustix::fs::Access::WRITE_OK).is_ok());
+    let is_writable = match Account::find() {
+        Some(account) => account.act(may_write).unwrap_or(true),
+        None => existing.metadata().is_ok_and(|found| found.mode() & 0o002 != 0),
+    };
+    (!is_writable)
+        .then(|| format!("the user etcd cannot write to {name} {}. Create its directory for that user", path.display()))
 }
 
 fn listen_urls(config: &Config) -> impl Iterator<Item = &Url> {
@@ -116,7 +159,7 @@ fn space_error(data: &Path, needed: u64) -> Option<String> {
 /// See [`Request::Prepare`](crate::wire::Request::Prepare).
 pub fn prepare(location: &Path, files: &Files) -> Result<()> {
     let (config, _) = facts::config(location, files).map_err(Error::Failed)?;
-    let directory = config.archive_location.as_deref().filter(|it| !it.contains("://")).map(Path::new);
+    let directory = archive_directory(&config);
 
     // The hosts share that directory, so the first one decides the uid of the others.
     let owner = directory.and_then(|path| path.metadata().ok()).map(|found| found.uid());

@@ -13,7 +13,7 @@ use syntax::go::system_error;
 use tls::{Issuer, Ledger};
 
 use super::systemd::Unit;
-use super::{account, program, record};
+use super::{account, program, purge, record};
 use crate::error::Result;
 use crate::files::{self, Files, LEDGER, PEER_AUTHORITIES, SETTINGS, UNIT, VARIABLES};
 use crate::wire::{Data, Facts, Installed, Record, UnitStatus};
@@ -54,7 +54,10 @@ pub fn gather(location: &Path, names: &BTreeSet<String>) -> Result<Facts> {
         unit_status: unit_status(member.as_ref().map(|member| &*member.location))?,
         is_enabled: unit.is_enabled(),
         is_packaged: program_path == Path::new("/usr/bin/etcd") && program::has_package(),
-        program: program_path.exists().then(|| program::examine(&program_path)).transpose()?,
+        program: program_path.exists().then(|| program::examine_installed(&program_path)).transpose()?,
+        foreign_command: unit.foreign_command(&program_path),
+        is_exposed_to_purge: purge::is_exposed(),
+        can_relay: true,
         program_path,
         running: unit.running_program().and_then(|path| files::digest(&path).ok()),
         member,
@@ -105,7 +108,7 @@ pub fn unit_status(location: Option<&Path>) -> Result<UnitStatus> {
 }
 
 /// Opens a TCP connection to a URL.
-pub fn reach(url: &str) -> std::result::Result<(), String> {
+pub fn reach(url: &str) -> std::result::Result<TcpStream, String> {
     let parsed = Url::parse(url).map_err(|error| error.to_string())?;
     let connect = || {
         let mut last = Err(std::io::ErrorKind::NotFound.into());
@@ -114,7 +117,7 @@ pub fn reach(url: &str) -> std::result::Result<(), String> {
         }
         last
     };
-    connect().map(drop).map_err(|error: std::io::Error| format!("{}: {}", parsed.authority(), system_error(&error)))
+    connect().map_err(|error: std::io::Error| format!("{}: {}", parsed.authority(), system_error(&error)))
 }
 
 /// Parses the settings as the member at `location` would, if it had these `files`. Also returns its warnings.

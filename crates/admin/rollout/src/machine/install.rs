@@ -13,7 +13,7 @@ use tls::Ledger;
 use super::account::Account;
 use super::program::{self, Offered};
 use super::systemd::{self, Unit};
-use super::{data, facts, record};
+use super::{data, facts, purge, record};
 use crate::error::{Error, Result, failed};
 use crate::files::{self, Files, LEDGER, SETTINGS, UNIT, VARIABLES};
 use crate::wire::{Installation, Unfinished};
@@ -23,7 +23,7 @@ const PROGRAMS_MAX: usize = 100;
 
 /// See [`Request::Install`](crate::wire::Request::Install).
 pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<()> {
-    let Installation { location, token, id, files, seen, obsolete, ledger, has_program, has_data } = installation;
+    let Installation { location, token, files, seen, obsolete, ledger, has_program, has_data } = installation;
     let account = Account::ensure(None)?;
     let current = facts::read(&location, files.keys().chain(&obsolete).map(String::as_str))?;
     if let Some(name) =
@@ -36,7 +36,6 @@ pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<
     let path = Unit::read()?.program();
 
     let mut record = record::read_for(token)?;
-    record.id = id;
     let unfinished =
         record.unfinished.get_or_insert_with(|| Unfinished { previous: current.clone(), ..Unfinished::default() });
     unfinished.written.retain(|earlier| *earlier != files);
@@ -47,6 +46,7 @@ pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<
     }
     record::write(&record)?;
 
+    purge::protect()?;
     if has_program {
         offered.ok_or_else(program::none_offered)?.install(&path)?;
     }

@@ -2,11 +2,12 @@
 
 use std::fs::{self, File};
 use std::io::Read;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use memchr::memmem;
 use tempfile::TempDir;
 
 use super::work::run;
@@ -14,6 +15,8 @@ use crate::error::{Error, Result, failed};
 use crate::files;
 use crate::wire::{self, Offer, Program};
 
+/// The beginning of a line of `etcd --version`.
+const VERSION: &str = "Quorate Version: ";
 /// Temporary copies go here, because the usual places often allow no programs.
 const SCRATCH: &str = "/usr/local/lib";
 
@@ -32,7 +35,8 @@ fn own_path() -> PathBuf {
 impl Offered {
     /// This program, if it has the digest.
     pub fn own(digest: &str) -> Result<Option<Offered>> {
-        let program = Some(examine(&own_path())?).filter(|program| program.digest == digest);
+        let program =
+            Some(examine(&own_path(), &mut Command::new(own_path()))?).filter(|program| program.digest == digest);
         Ok(program.map(|program| Offered {
             offer: Offer { program, is_package: false },
             path: own_path(),
@@ -51,7 +55,8 @@ impl Offered {
         File::create(&path).and_then(write).map_err(failed("write", &path))?;
 
         let is_package = run(Command::new("dpkg-deb").arg("--extract").arg(&path).arg(directory.path())).is_ok();
-        let program = examine(&if is_package { directory.path().join("usr/bin/etcd") } else { path.clone() })?;
+        let server = if is_package { directory.path().join("usr/bin/etcd") } else { path.clone() };
+        let program = examine(&server, &mut Command::new(&server))?;
         Ok(Offered { offer: Offer { program, is_package }, path, _directory: Some(directory) })
     }
 
@@ -66,6 +71,10 @@ impl Offered {
         // The links come first, because only the program shows a later run that this step is done.
         let name = target.file_name().unwrap_or_default();
         for link in ["etcdctl", "etcdutl"].map(|name| target.with_file_name(name)) {
+            // A tool of etcd stays. It works with Quorate too.
+            if link.exists() && !is_quorate(&link) {
+                continue;
+            }
             let staged = link.with_added_extension("new");
             let _ = fs::remove_file(&staged);
             symlink(name, &staged).and_then(|()| fs::rename(&staged, &link)).map_err(failed("write", &link))?;
@@ -92,12 +101,29 @@ pub fn previous(path: &Path) -> PathBuf {
     path.with_added_extension("previous")
 }
 
-pub fn examine(path: &Path) -> Result<Program> {
-    let banner = run(Command::new(path).arg0("etcd").arg("--version")).unwrap_or_default();
+/// Tells that from the content of the file, because a foreign program must never be run.
+pub fn is_quorate(path: &Path) -> bool {
+    let has_banner =
+        |bytes: Vec<u8>| bytes.starts_with(b"\x7fELF") && memmem::find(&bytes, VERSION.as_bytes()).is_some();
+    path.is_file() && fs::read(path).is_ok_and(has_banner)
+}
+
+/// Examines a file that was on the host before. It runs only if it is Quorate, and with no more rights than its owner.
+pub fn examine_installed(path: &Path) -> Result<Program> {
+    if !is_quorate(path) {
+        return Ok(Program { digest: files::digest(path)?, ..Program::default() });
+    }
+
+    let found = path.metadata().map_err(failed("read", path))?;
+    examine(path, Command::new(path).uid(found.uid()).gid(found.gid()))
+}
+
+fn examine(path: &Path, command: &mut Command) -> Result<Program> {
+    let banner = run(command.arg0("etcd").arg("--version")).unwrap_or_default();
     let field = |name: &str| banner.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
     Ok(Program {
         digest: files::digest(path)?,
-        version: field("Quorate Version: "),
+        version: field(VERSION),
         commit: field("Git SHA: ").unwrap_or_default(),
     })
 }

@@ -44,8 +44,8 @@ pub fn write(record: &Record) -> Result<()> {
 }
 
 /// See [`Request::Accept`](crate::wire::Request::Accept).
-pub fn accept(token: String, id: Option<String>, files: Files) -> Result<()> {
-    write(&Record { id, files, ..read_for(token)? })
+pub fn accept(token: String, files: Files) -> Result<()> {
+    write(&Record { files, ..read_for(token)? })
 }
 
 #[cfg(test)]
@@ -59,6 +59,6 @@ mod tests {
             r#""written":[{"etcd.yaml":"b"}],"previous_program":"0a"},"programs":["0a"],"retired":["s"]}"#
         );
         let record: Record = serde_json::from_str(text).unwrap();
-        assert_eq!(serde_json::to_string(&record).unwrap(), text);
+        assert_eq!(serde_json::to_string(&record).unwrap(), text.replace(r#""id":"1","#, ""));
     }
 }

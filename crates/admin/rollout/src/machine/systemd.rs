@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use super::program;
 use super::work::run;
 use crate::error::{Error, Result};
 use crate::wire::{UnitState, UnitStatus};
@@ -51,15 +52,28 @@ impl Unit {
         self.get("UnitFileState") == "enabled"
     }
 
-    /// The program that it starts, or that a new unit would.
-    pub fn program(&self) -> PathBuf {
-        let path = self.get("ExecStart").strip_prefix("{ path=").and_then(|rest| rest.split_once(" ; "));
-        path.map_or("/usr/local/bin/etcd", |(path, _)| path).into()
+    fn command(&self) -> Option<&str> {
+        Some(self.get("ExecStart").strip_prefix("{ path=")?.split_once(" ; ")?.0)
     }
 
-    /// The program of its process, even if that file was replaced since.
+    /// Where Quorate's program is, or belongs. The unit may start another one, such as a shell or docker.
+    pub fn program(&self) -> PathBuf {
+        match self.command() {
+            Some(path) if program::is_quorate(Path::new(path)) => path.into(),
+            _ if program::has_package() => "/usr/bin/etcd".into(),
+            _ => "/usr/local/bin/etcd".into(),
+        }
+    }
+
+    /// What it starts, unless its command line has the `program`, also behind a wrapper.
+    pub fn foreign_command(&self, program: &Path) -> Option<String> {
+        let mut words = self.get("ExecStart").split([' ', '=']);
+        if words.any(|word| Path::new(word) == program) { None } else { self.command().map(str::to_owned) }
+    }
+
+    /// The program of its process, even if that file was replaced since. `None` for a wrapper.
     pub fn running_program(&self) -> Option<PathBuf> {
-        Some(self.get("MainPID")).filter(|pid| !["", "0"].contains(pid)).map(|pid| format!("/proc/{pid}/exe").into())
+        Some(format!("/proc/{}/exe", self.get("MainPID")).into()).filter(|path: &PathBuf| program::is_quorate(path))
     }
 }
 

@@ -32,7 +32,7 @@ pub struct Change {
     pub needs_start: bool,
     /// Whether an earlier run has installed something, and has not seen the member return.
     pub is_unfinished: bool,
-    /// Whether its record is out of date, or its unit is not enabled.
+    /// Whether its record is out of date, its unit is not enabled, or its files need protection from a purge.
     pub needs_record: bool,
 }
 
@@ -96,9 +96,11 @@ impl Change {
 
         change.is_running = facts.unit_status.state.has_process();
         change.was_ready = facts.unit_status.state == UnitState::Ready;
-        change.needs_start = !change.is_running || !change.effects.is_empty() || has_program || has_data || is_replaced;
+        let is_outdated = !change.effects.is_empty() || has_program || has_data || is_replaced;
+        change.needs_start = !change.is_running || is_outdated || situation.decisions.restarts;
         change.is_unfinished = record.is_some_and(|record| record.unfinished.is_some());
-        change.needs_record = !facts.is_enabled || record.is_none_or(|record| record.files != wanted.files);
+        change.needs_record =
+            !facts.is_enabled || facts.is_exposed_to_purge || record.is_none_or(|record| record.files != wanted.files);
         change
     }
 
@@ -125,6 +127,8 @@ fn takes_program(situation: &Situation, host: &Host, found: &Found) -> Result<bo
     let version = |program: &Program| program.version.as_deref().and_then(Version::parse);
     if found.facts.is_packaged {
         Err("it has the Debian package. To upgrade it, give --program a package".to_owned())
+    } else if situation.own(host).is_some() && !situation.decisions.upgrades {
+        Err("no upgrade is asked for. This one is another build, which --upgrade installs".to_owned())
     } else if programs.contains(&offered.digest) || version(offered) < version(current) {
         Err("this one is an earlier build. --program installs it all the same".to_owned())
     } else if situation.own(host).is_some()
@@ -137,11 +141,10 @@ fn takes_program(situation: &Situation, host: &Host, found: &Found) -> Result<bo
     }
 }
 
-/// The files of a host that are not from this copy of its folder, and would be overwritten.
+/// The files of a host that would be overwritten, and that no run has written or that have a later certificate.
 pub fn conflicts(situation: &Situation, host: &Host, wanted: &Wanted) -> Vec<String> {
     let Some(installed) = situation.own(host) else { return Vec::new() };
     let record = situation.record(host).filter(|record| !record.files.is_empty() || record.unfinished.is_some());
-    let known = record.filter(|record| record.is_from(wanted));
 
     let is_known = |name: &str, text: &str| {
         let is_same = |other: &String| match record {
@@ -154,12 +157,19 @@ pub fn conflicts(situation: &Situation, host: &Host, wanted: &Wanted) -> Vec<Str
             None if name.ends_with("-ca.pem") => trusts_only(situation, text, other),
             None => files::effects(name, other, text).is_empty(),
         };
-        let all = [&wanted.files, &wanted.saved].into_iter().chain(known.into_iter().flat_map(versions));
+        let all = [&wanted.files, &wanted.saved].into_iter().chain(record.into_iter().flat_map(versions));
         all.filter_map(|version| version.get(name)).any(is_same)
     };
 
     let overwritten = installed.files.iter().filter(|(name, _)| wanted.files.contains_key(*name));
-    overwritten.filter(|(name, text)| !is_known(name, text)).map(|(name, _)| name.clone()).collect()
+    let is_later = |name: &str, text: &str| {
+        name.ends_with("-issuer.pem")
+            && tls::issue_time(text.as_bytes()) > tls::issue_time(wanted.files[name].as_bytes())
+    };
+    overwritten
+        .filter(|(name, text)| !is_known(name, text) || is_later(name, text))
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 fn without_lists(text: &str) -> Option<String> {

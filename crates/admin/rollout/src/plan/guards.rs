@@ -10,6 +10,8 @@ use crate::wire::{Checked, Installed, LocalArchive, UnitState};
 
 /// Certificates tolerate an hour. The times in a backup and the expiry of tokens should be much closer.
 const CLOCK_OFFSET_SECONDS_MAX: f64 = 60.0;
+/// A new quota must exceed the size of the store by this much.
+const QUOTA_FREE_BYTES_MIN: u64 = 1 << 20;
 /// A member finds its data and its place in the cluster by these settings.
 const IDENTIFYING: [&str; 4] = ["name", "data-dir", "wal-dir", "initial-advertise-peer-urls"];
 
@@ -45,6 +47,12 @@ fn occupation(situation: &Situation, host: &Host, found: &Found) -> Option<Strin
                     .to_owned(),
             )
         }
+        Presence::Vacant => found.facts.foreign_command.as_ref().map(|command| {
+            format!(
+                "has a unit etcd that starts {command}, and may belong to another cluster. If nobody needs it, move the \
+                 files that `systemctl cat etcd` shows aside, and run `systemctl daemon-reload` there"
+            )
+        }),
         Presence::Sibling => Some(format!(
             "has another member of this cluster in {}, and a host has one unit. Correct the address or --ssh",
             host.installed()?.location.display()
@@ -64,7 +72,7 @@ fn program(situation: &Situation, found: &Found) -> Option<String> {
          package"
             .to_owned()
     } else if facts.program.as_ref().is_some_and(|program| program.version.is_none()) {
-        format!("has a program in {path} that is not Quorate. See \"Switch from etcd\" in the manual, or remove it")
+        format!("has a program in {path} that is not Quorate. See \"Switch from etcd\" in the manual")
     } else if facts.is_packaged && is_given && !offer.is_package {
         "has the Debian package, and keeps it. Give --program a package".to_owned()
     } else if offer.is_package && !facts.is_packaged && facts.program.is_some() {
@@ -119,7 +127,7 @@ fn edits(situation: &Situation, host: &Host, wanted: &Wanted, own: &Installed) -
     } else {
         format!("--adopt {0} takes it into the folder, and --discard {0} overwrites it", host.name)
     };
-    Some(format!("has a change in {what} that was made on the host, or from another copy of the folders. {remedy}"))
+    Some(format!("has a change in {what} that was made on the host, or is newer than these folders. {remedy}"))
 }
 
 fn identity(wanted: &Wanted, own: &Installed) -> Option<String> {
@@ -157,6 +165,9 @@ fn preconditions(situation: &Situation, change: &Change, found: &Found, plan: &m
     }
 
     archive(situation, change, checked, &mut add);
+    if let Some(reason) = small_quota(situation, change, checked) {
+        add(true, &reason);
+    }
 
     if found.clock_offset.abs() > CLOCK_OFFSET_SECONDS_MAX {
         let offset = duration(found.clock_offset.abs());
@@ -167,6 +178,20 @@ fn preconditions(situation: &Situation, change: &Change, found: &Found, plan: &m
             ),
         );
     }
+}
+
+/// The first member that exceeds its quota raises an alarm, which ends the writes at all members.
+fn small_quota(situation: &Situation, change: &Change, checked: &Checked) -> Option<String> {
+    if !change.effects.contains("quota-backend-bytes") && !situation.is_first_start() {
+        return None;
+    }
+
+    let sizes = situation.health.iter().flat_map(|health| health.observations()).map(|it| it.size_bytes);
+    let needed = sizes.max().unwrap_or(0) + QUOTA_FREE_BYTES_MIN;
+    let quota = checked.quota_bytes?;
+    (quota < needed).then(|| {
+        format!("a quota of {quota} bytes leaves no space for writes. Set quota-backend-bytes to at least {needed}")
+    })
 }
 
 /// A restore, a recovery or a new host takes its archive from a cluster that has it already, and is not held up.

@@ -15,6 +15,8 @@ pub struct Plan {
     pub(crate) in_turn: Vec<Change>,
     /// The restarts that would cost the quorum.
     pub(crate) deferred: Vec<Change>,
+    /// The changes of the hosts that the operator has not chosen.
+    pub(crate) skipped: Vec<Change>,
     /// The removed hosts that need no further attention afterwards.
     pub(crate) settled: Vec<usize>,
     /// The steps as sentences.

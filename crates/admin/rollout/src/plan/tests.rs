@@ -39,13 +39,8 @@ fn host(number: u64) -> Host {
         data: Data::Used,
         ..Installed::default()
     };
-    let record = Record {
-        token: TOKEN.to_owned(),
-        id: Some("1".to_owned()),
-        files: files.clone(),
-        programs: vec!["a".to_owned()],
-        ..Record::default()
-    };
+    let record =
+        Record { token: TOKEN.to_owned(), files: files.clone(), programs: vec!["a".to_owned()], ..Record::default() };
     let facts = Facts {
         unit_status: UnitStatus { state: UnitState::Ready, ..UnitStatus::default() },
         is_enabled: true,
@@ -60,7 +55,6 @@ fn host(number: u64) -> Host {
         peer_url: peer_url(number),
         saved: files.clone(),
         files,
-        applied: vec!["1".to_owned()],
         ..Wanted::default()
     };
 
@@ -332,16 +326,17 @@ fn a_cluster_that_has_served_never_begins_again() {
 }
 
 #[test]
-fn a_change_on_a_host_or_from_another_copy_needs_a_decision() {
+fn only_a_change_that_no_run_has_made_needs_a_decision() {
     let mut edited = cluster(3);
     append(&mut edited.installed(2).files, "a: 1");
     let mut from_copy = edited.clone();
     from_copy.found(2).facts.record.files = edited.installed(2).files.clone();
-    from_copy.found(2).facts.record.id = Some("other".to_owned());
+    assert_eq!(from_copy.plan().steps, ["m2 at 10.0.0.2: remove a and restart"]);
+
     let mut released = edited.clone();
     released.found(2).facts.record = Record::default();
 
-    for mut situation in [edited, from_copy, released] {
+    for mut situation in [edited, released] {
         situation.assert_refused("m2 at 10.0.0.2 has a change in etcd.yaml (a)");
         situation.decisions.discard.push("m2".to_owned());
         assert_eq!(numbers(&situation.plan().in_turn), [2]);
@@ -372,14 +367,19 @@ fn settings_that_would_split_the_cluster_or_lose_the_data_are_refused() {
 }
 
 #[test]
-fn a_program_is_replaced_by_default_only_if_that_is_no_step_back() {
+fn a_program_is_replaced_only_on_request_and_not_by_an_earlier_one() {
     let offering = |change: fn(&mut Facts)| {
         let mut situation = cluster(3);
         situation.found(2).offer = Some(Offer { program: program("b"), is_package: false });
+        situation.decisions.upgrades = true;
         change(&mut situation.found(2).facts);
         situation
     };
     assert_eq!(numbers(&offering(|_| {}).plan().in_turn), [2]);
+
+    let mut unasked = offering(|_| {});
+    unasked.decisions.upgrades = false;
+    assert!(unasked.plan().steps.is_empty() && unasked.plan().notes[0].contains("--upgrade"));
 
     let keepers: [Case<Facts>; 4] = [
         (|facts| facts.record.programs.insert(0, "b".to_owned()), "an earlier build"),
@@ -494,4 +494,31 @@ fn other_folders_take_no_host_from_a_cluster() {
     (1..=3).for_each(|number| situation.wanted(number).is_new = true);
     situation.found(1).facts.record.retired.insert("older".to_owned());
     situation.assert_refused("was taken over by a restored cluster");
+}
+
+#[test]
+fn a_restart_is_one_decision_and_a_change_can_be_tried_on_one_member() {
+    let mut restarted = cluster(3);
+    restarted.decisions.restarts = true;
+    assert_eq!(numbers(&restarted.plan().in_turn), [2, 3, 1]);
+
+    let mut tried = cluster(3).with("a: 1");
+    tried.decisions.only.push("m2".to_owned());
+    assert_eq!(tried.plan().steps, ["m2 at 10.0.0.2: set a to 1 and restart"]);
+
+    tried.health = health(3, &[]);
+    tried.assert_refused("--only needs a cluster that has a quorum");
+}
+
+#[test]
+fn a_new_quota_must_leave_space_for_writes() {
+    let with = |line: &str, quota_bytes: u64| {
+        let mut situation = cluster(3).with(line);
+        situation.found(2).checked.quota_bytes = Some(quota_bytes);
+        situation.health.as_mut().unwrap().members[0].observation.as_mut().unwrap().size_bytes = 5 << 20;
+        situation
+    };
+    with("quota-backend-bytes: 1", 5 << 20).assert_refused("at least 6291456");
+    assert_eq!(with("quota-backend-bytes: 1", 6 << 20).plan().in_turn.len(), 3);
+    assert_eq!(with("a: 1", 5 << 20).plan().in_turn.len(), 3);
 }

@@ -61,7 +61,11 @@ impl Change {
             parts.push("take its changes into the folder".to_owned());
         }
 
-        let is_replaced = parts.is_empty() && self.is_running;
+        if host.facts().is_some_and(|facts| facts.is_exposed_to_purge) {
+            parts.push("protect its files from a purge of etcd-server".to_owned());
+        }
+
+        let is_replaced = parts.is_empty() && self.is_running && !situation.decisions.restarts;
         match self.needs_start {
             true if is_replaced => "restart, so that it runs with the installed files and program".to_owned(),
             true => list(&[parts, vec![if self.is_running { "restart" } else { "start" }.to_owned()]].concat()),

@@ -10,6 +10,11 @@ pub fn authority_ids(trusted: &[u8]) -> Vec<String> {
     certificates(trusted).iter().map(key_id).collect()
 }
 
+/// When the first certificate in a file was issued.
+pub fn issue_time(file: &[u8]) -> Option<std::time::SystemTime> {
+    certificates(file).first().map(issued_at)
+}
+
 impl Issuer {
     /// Whether a predecessor has cross-signed its authority.
     pub fn has_predecessor(&self) -> bool {

@@ -9,11 +9,10 @@ use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
 use cmdline::table::{Names, Table, listing};
 use inspect::words::duration;
-use provision::ClientFolder;
-use rollout::{Decisions, HostStatus, Options, Rollout, Status};
+use rollout::{Application, Decisions, HostStatus, Options, Rollout, Status};
 use serde_json::{Value, json};
 
-use super::apply::failure;
+use super::apply::{self, EXIT_CODE, failure};
 use super::flags::{self, ADMIN, PROGRAM, SSH};
 use super::report::{self, warn};
 use crate::show::format;
@@ -22,7 +21,7 @@ pub const COMMAND: CommandSpec = CommandSpec {
     long: "Asks the hosts over ssh, and changes nothing. It lists them with their builds, the applications, the ends \
            of their certificates, the age of the backup, and what apply would do.\n",
     ..CommandSpec::new("status [<dir>] [options]", "Shows the hosts, and what is not applied")
-        .flags(&[ADMIN, SSH, PROGRAM])
+        .flags(&[ADMIN, SSH, PROGRAM, EXIT_CODE])
 };
 
 pub fn run(matches: &ArgMatches) -> Result<()> {
@@ -41,26 +40,22 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
         progress: &|text| progress.set(text.to_owned()),
         warn: &warn,
     };
-    let status = Rollout::connect(&admin, options).map_err(failure)?.status();
-    let clients = admin.client_folders().map_err(report::failure)?;
+    let status = Rollout::connect(&admin, options).and_then(|mut rollout| rollout.status()).map_err(failure)?;
     progress.pause();
 
     if format == Format::Json {
-        out::line(&object(&status, &clients).to_string())
+        out::line(&object(&status).to_string())?;
     } else {
-        show(format, &status, &clients)
+        show(format, &status)?;
     }
+    apply::exit_code(&status.plan, matches)
 }
 
 fn date(seconds: i64) -> String {
     Time(seconds.saturating_mul(1000)).to_string().split(' ').next().unwrap_or_default().to_owned()
 }
 
-fn expiry(client: &ClientFolder) -> i64 {
-    inspect::seconds(client.expiry) as i64
-}
-
-fn show(format: Format, status: &Status, clients: &[ClientFolder]) -> Result<()> {
+fn show(format: Format, status: &Status) -> Result<()> {
     let known = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
     let host = |it: &HostStatus| {
         vec![
@@ -75,8 +70,15 @@ fn show(format: Format, status: &Status, clients: &[ClientFolder]) -> Result<()>
         titles: vec!["member", "host", "state", "build", "certificate ends"],
         rows: status.hosts.iter().map(host).collect(),
     };
-    let client = |it: &ClientFolder| vec![it.user.clone(), date(expiry(it))];
-    let clients = Table { titles: vec!["application", "certificate ends"], rows: clients.iter().map(client).collect() };
+    let client = |it: &Application| {
+        let end = if it.is_revoked { "revoked".to_owned() } else { known(it.certificate_end.map(date)) };
+        let roles = it.roles.as_ref().map(|roles| syntax::go::escaped(roles.join(" ")).to_string());
+        vec![syntax::go::escaped(&it.name).to_string(), known(roles), end]
+    };
+    let clients = Table {
+        titles: vec!["application", "roles", "certificate ends"],
+        rows: status.applications.iter().map(client).collect(),
+    };
 
     let backup = status
         .backup_age
@@ -93,19 +95,20 @@ fn show(format: Format, status: &Status, clients: &[ClientFolder]) -> Result<()>
     }
 }
 
-fn object(status: &Status, clients: &[ClientFolder]) -> Value {
+fn object(status: &Status) -> Value {
     let host = |it: &HostStatus| {
         json!({
             "name": it.name, "address": it.address, "state": it.state, "build": it.build,
             "certificateEnd": it.certificate_end,
         })
     };
-    let client = |it: &ClientFolder| json!({"name": it.user, "certificateEnd": expiry(it)});
-    json!({
-        "summary": status.summary, "backupAge": status.backup_age, "backupFailure": status.backup_failure,
-        "hosts": status.hosts.iter().map(host).collect::<Value>(),
-        "applications": clients.iter().map(client).collect::<Value>(),
-        "steps": status.plan.steps, "obstacles": status.plan.obstacles,
-        "gaps": status.plan.gaps, "notes": status.plan.notes,
-    })
+    let client = |it: &Application| json!({ "name": it.name, "roles": it.roles, "isRevoked": it.is_revoked, "certificateEnd": it.certificate_end });
+
+    let mut object = apply::object(&status.plan);
+    object["summary"] = json!(status.summary);
+    object["backupAge"] = json!(status.backup_age);
+    object["backupFailure"] = json!(status.backup_failure);
+    object["hosts"] = status.hosts.iter().map(host).collect();
+    object["applications"] = status.applications.iter().map(client).collect();
+    object
 }

@@ -2,6 +2,8 @@
 //!
 //! The commands of the guides run as they are printed.
 
+mod checkouts;
+mod hosts;
 mod interruptions;
 mod recovery;
 mod routine;

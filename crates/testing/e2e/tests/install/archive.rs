@@ -3,7 +3,6 @@
 use crate::network::Host;
 use crate::release::{self, VERSION};
 use crate::tools::{Daemon, command};
-use proto::etcdserverpb::PutRequest;
 use std::fs;
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;

@@ -2,7 +2,7 @@
 
 use crate::release::deployment;
 use proto::etcdserverpb::alarm_request::AlarmAction;
-use proto::etcdserverpb::{AlarmRequest, AlarmType, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use proto::etcdserverpb::{AlarmRequest, AlarmType, LeaseGrantRequest, RangeRequest, WatchCreateRequest};
 use quorate_client::{Client, Config};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

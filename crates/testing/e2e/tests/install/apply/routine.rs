@@ -63,11 +63,14 @@ fn wrong_settings_leave_all_members_running(site: &Site) {
         &["archive.env: a quote is not closed"],
     );
     site.operator.run("rm cluster/admin/archive.env");
+    site.refused(&with("quota-backend-bytes: 8192"), &["nothing was changed", "leaves no space for writes"]);
+    site.refused(&with("audit-log: /usr/audit.log"), &["nothing was changed", "the sandbox of the unit"]);
+    site.refused(&with("audit-log: /var/log/audit.log"), &["nothing was changed", "the user etcd cannot write"]);
     assert_eq!(site.invocations(), before);
 
     site.refused(
-        &with("audit-log: /usr/audit.log"),
-        &["has exited", "/usr/audit.log", "has its previous settings back. The cluster runs again"],
+        &with("audit-log: /var/lib/etcd"),
+        &["has exited", "/var/lib/etcd", "has its previous settings back. The cluster runs again"],
     );
     assert_eq!(site.invocations().iter().zip(&before).filter(|(now, before)| now != before).count(), 1);
     site.admin(&with(""));
@@ -107,13 +110,16 @@ fn a_dead_host_delays_restarts_until_it_is_replaced(site: &mut Site) {
 }
 
 #[test]
-fn an_outdated_copy_undoes_no_setting_rotation_or_removal() {
+fn an_outdated_copy_undoes_no_rotation_or_removal() {
     let mut site = Site::with_cluster(&[11, 12, 13, 14]);
     let outdated = |copy: &str| format!("etcdutl cluster apply --yes {copy} --discard m1,m2,m3");
 
     site.under_load(|site| {
         site.admin(&format!("cp -a cluster first; echo 'max-txn-ops: 200' >>cluster/m2/etcd.yaml; {APPLY}"));
-        site.refused("etcdutl cluster apply --yes first", &["m2 at 192.0.2.12 has a change", "another copy"]);
+        assert_contains(
+            &site.admin("etcdutl cluster apply --dry-run first"),
+            &["m2 at 192.0.2.12: remove max-txn-ops"],
+        );
 
         let before = site.invocations();
         let [begin, finish] = guide("certificates.md", "Rotate the authorities").try_into().unwrap();
@@ -147,7 +153,7 @@ fn an_outdated_copy_undoes_no_setting_rotation_or_removal() {
         site.host(number).run("systemctl stop etcd");
     }
     site.refused("etcdutl cluster recover first --output stale-too", &["a later step of a rotation"]);
-    let wrong = format!("echo 'audit-log: /usr/audit.log' >>cluster/admin/common.yaml; {APPLY}");
+    let wrong = format!("echo 'audit-log: /var/lib/etcd' >>cluster/admin/common.yaml; {APPLY}");
     site.refused(
         &wrong,
         &["m1 has its previous", "m2 has its previous", "m4 has its previous", "The cluster runs again"],
@@ -169,7 +175,7 @@ fn a_single_member_is_reached_through_sudo_and_odd_names_stay_text() {
         r#"{odd}; etcdutl cluster init --output "$odd" --archive "/mnt/backup/$odd" --unencrypted m1=192.0.2.11; ln -s "$odd" cluster
         echo text >"$odd/m1/$odd"; echo "ODD='\$(touch pwned)'" >"$odd/admin/archive.env""#
     ));
-    site.refused(&apply, &["cannot be reached", "Permission denied"]);
+    site.refused(&apply, &["it answers, and the login fails", "Permission denied"]);
     site.refused(&format!("{apply} --ssh deploy@"), &["gives no access as root"]);
 
     site.host(11).run("echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy");

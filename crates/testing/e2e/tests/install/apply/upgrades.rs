@@ -54,11 +54,13 @@ fn hosts_with_the_tarball_get_the_program_that_applies() {
     site.under_load(|site| {
         site.operator
             .run("sed -i 's/^auto-compaction-retention: 1h/auto-compaction-retention: 2h/' cluster/admin/common.yaml");
+        site.refused("etcdutl cluster apply --yes", &["--upgrade installs"]);
         site.refused(upgrade, &["etcd.default (AWS_REGION)"]);
 
         // This setting passes the checks, and no member can start with it.
-        site.operator
-            .run("cp cluster/admin/common.yaml common.good; echo 'audit-log: /usr/log' >>cluster/admin/common.yaml");
+        site.operator.run(
+            "cp cluster/admin/common.yaml common.good; echo 'audit-log: /var/lib/etcd' >>cluster/admin/common.yaml",
+        );
         site.refused(
             &format!("{} --adopt m2", upgrade.trim_end()),
             &["previous settings and program back. The cluster runs again"],
@@ -82,7 +84,7 @@ fn hosts_with_the_tarball_get_the_program_that_applies() {
 #[test]
 fn hosts_with_the_package_keep_it() {
     let mut site = released_cluster("dpkg -i quorate.deb; install released /usr/bin/etcd");
-    let [without, with] = guide("maintenance.md", "Restart or upgrade members").try_into().unwrap();
+    let [without, with, _restart] = guide("maintenance.md", "Restart or upgrade members").try_into().unwrap();
     site.operator.run("cp quorate.deb quorate_0.1.0_amd64.deb");
 
     site.under_load(|site| {

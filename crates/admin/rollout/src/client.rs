@@ -1,0 +1,112 @@
+//! Uses a member as a client does, with the operator's certificate.
+//!
+//! The host only relays the bytes of TLS to its client port. It therefore never gets the operator's key, and the
+//! operator's machine needs no route to the member.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
+use quorate_client::Client;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixListener;
+
+use crate::gather::Rollout;
+use crate::link::Link;
+use crate::wire::Request;
+
+/// It is never written.
+const KEY: &str = "quorate-apply-probe";
+/// A member that refuses a value of this size is of no use.
+const VALUE_BYTES: usize = 1024;
+/// How long the client may add to what it sends, before the host is asked again.
+const GATHERING: Duration = Duration::from_millis(5);
+
+impl Rollout<'_> {
+    /// Reads, and sends a write whose condition is false. That passes the limits, the quota and consensus, and changes
+    /// nothing. Succeeds if the member cannot be tried.
+    pub(crate) fn read_and_write(&mut self, number: usize) -> Result<(), String> {
+        let never = Compare {
+            key: KEY.into(),
+            target: CompareTarget::Version.into(),
+            result: CompareResult::Less.into(),
+            target_union: Some(TargetUnion::Version(0)),
+            ..Compare::default()
+        };
+        let put = PutRequest { key: KEY.into(), value: vec![0; VALUE_BYTES].into(), ..PutRequest::default() };
+        let success = vec![RequestOp { request: Some(request_op::Request::RequestPut(put)) }];
+
+        let work = async |client: Client| {
+            client.range(RangeRequest { key: KEY.into(), ..RangeRequest::default() }).await?;
+            client.txn(TxnRequest { compare: vec![never], success, failure: Vec::new() }).await.map(drop)
+        };
+        self.as_client(number, work).unwrap_or(Ok(()))
+    }
+
+    /// The users of the cluster with their roles, if this member tells them.
+    pub(crate) fn users(&mut self, number: usize) -> Option<BTreeMap<String, Vec<String>>> {
+        let work = async |client: Client| {
+            let names = client.user_list().await?.users;
+            let users = futures_util::future::try_join_all(names.iter().map(|name| client.user_get(name))).await?;
+            Ok(names.into_iter().zip(users.into_iter().map(|user| user.roles)).collect())
+        };
+        self.as_client(number, work)?.ok()
+    }
+
+    /// `None` without an admin folder, or if the program on the host cannot relay.
+    fn as_client<T>(
+        &mut self,
+        number: usize,
+        work: impl AsyncFnOnce(Client) -> quorate_client::Result<T>,
+    ) -> Option<Result<T, String>> {
+        let admin = self.operator.as_ref()?.admin;
+        let host = &self.situation.hosts[number];
+        if !host.facts()?.can_relay {
+            return None;
+        }
+        let link = self.links[number].as_mut()?;
+
+        let session = async {
+            let directory = tempfile::tempdir()?;
+            let socket = directory.path().join("member");
+            let listener = UnixListener::bind(&socket)?;
+            let client = admin.client_through(&socket, &host.address).map_err(io::Error::other)?;
+
+            tokio::select! {
+                result = work(client) => result.map_err(|error| io::Error::other(provision::reason(&error))),
+                error = relay(&listener, link) => Err(error),
+            }
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        Some(runtime.and_then(|runtime| runtime.block_on(session)).map_err(|error| error.to_string()))
+    }
+}
+
+/// Passes one connection after the other through the link. Returns only if that fails.
+async fn relay(listener: &UnixListener, link: &mut Link) -> io::Error {
+    loop {
+        if let Err(error) = relay_one(listener, link).await {
+            return error;
+        }
+    }
+}
+
+async fn relay_one(listener: &UnixListener, link: &mut Link) -> io::Result<()> {
+    let (mut stream, _) = listener.accept().await?;
+    let mut is_first = true;
+    loop {
+        let mut bytes = Vec::with_capacity(1 << 16);
+        if let Ok(Ok(0) | Err(_)) = tokio::time::timeout(GATHERING, stream.read_buf(&mut bytes)).await {
+            return Ok(());
+        }
+
+        let (answer, is_open): (Vec<u8>, bool) =
+            link.call(&Request::Relay { is_first, bytes }).map_err(io::Error::other)?;
+        is_first = false;
+        if stream.write_all(&answer).await.is_err() || !is_open {
+            return Ok(());
+        }
+    }
+}
