@@ -129,9 +129,9 @@ fn sources(error: &object_store::Error) -> impl Iterator<Item = &(dyn std::error
     std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source())
 }
 
-/// The text of the first XML element with this name.
-pub(crate) fn element(xml: &str, name: &str) -> Option<String> {
-    let mut reader = Reader::from_str(xml);
+/// The text of the first XML element with this name. A message with a URL may precede the document.
+pub(crate) fn element(text: &str, name: &str) -> Option<String> {
+    let mut reader = Reader::from_str(&text[text.find('<')?..]);
     loop {
         match reader.read_event().ok()? {
             Event::Start(tag) if tag.local_name().as_ref() == name => {
@@ -153,5 +153,15 @@ impl From<store::Fault> for Error {
 impl From<offline::Error> for Error {
     fn from(error: offline::Error) -> Error {
         Error::Data(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_element_is_found_behind_a_url() {
+        let text = "GET /b?list-type=2&prefix=a: <?xml version=\"1.0\"?><Error><Code> A&amp;B </Code></Error>";
+        assert_eq!(super::element(text, "Code").as_deref(), Some("A&B"));
+        assert_eq!(super::element(text, "Message"), None);
     }
 }

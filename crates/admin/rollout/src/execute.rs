@@ -245,15 +245,20 @@ impl Run<'_, '_> {
         if let Some(absence) = self.await_return(&started, needs_quorum)? {
             return Err(self.give_up(changes, absence));
         }
-        if let Some(absence) = changes.iter().find_map(|change| self.await_service(change)) {
-            return Err(self.give_up(changes, absence));
-        }
 
         for change in changes {
             self.call::<()>(change.host, Request::Commit)?;
             self.done(change.host, "started");
         }
-        Ok(())
+
+        // Nothing shows that clients were served before this run, so nothing is undone.
+        match changes.iter().find_map(|change| self.await_service(change)) {
+            None => Ok(()),
+            Some(Absence { host, reason }) => Err(Error::Failed(format!(
+                "the members run, but {} {reason}. Correct the cause, and repeat this command",
+                self.host(host).name
+            ))),
+        }
     }
 
     fn start_in_turn(&mut self, mut changes: Vec<Change>) -> Result<()> {

@@ -141,6 +141,11 @@ impl Host {
         list.contains(&self.name) || list.contains(&self.address)
     }
 
+    /// How to declare it lost although a machine answers at its address.
+    pub fn if_other_machine(&self) -> String {
+        format!("If it is gone, and another machine has its address, add --lost {0} --ssh {0}=gone.invalid", self.name)
+    }
+
     /// Its name, and its address if that differs.
     pub fn title(&self) -> String {
         if self.name == self.address { self.name.clone() } else { format!("{} at {}", self.name, self.address) }

@@ -124,7 +124,9 @@ impl Rollout<'_> {
                 .is_some_and(|it| it.observation.is_some());
 
             return Err(Error::Failed(match (&host.found, situation.presence(host)) {
-                (Err(Unlinked::Unusable(reason)), _) => format!("{title} cannot be examined: {reason}"),
+                (Err(Unlinked::Unusable(reason)), _) => {
+                    format!("{title} cannot be examined: {reason}. {}", host.if_other_machine())
+                }
                 (Err(Unlinked::Unreachable(reason)), _) if answers => {
                     format!("{title} is not lost, because its member answers. ssh cannot reach it: {reason}")
                 }

@@ -95,7 +95,13 @@ impl Relay {
             let mut connections = JoinSet::new();
             while let Ok((caller, _)) = listener.accept().await {
                 while connections.try_join_next().is_some() {}
-                connections.spawn(serve(Connection { caller, number: shared.open(), target, numbers: shared.clone() }));
+                connections.spawn(serve(Connection {
+                    caller,
+                    number: shared.open(),
+                    accepted: Instant::now(),
+                    target,
+                    numbers: shared.clone(),
+                }));
             }
         });
         Ok(Relay { address, task, numbers })
@@ -124,6 +130,8 @@ pub struct Connection {
     pub caller: TcpStream,
     /// Counted from 0.
     pub number: usize,
+    /// When it was accepted.
+    pub accepted: Instant,
     target: SocketAddr,
     numbers: Arc<Numbers>,
 }

@@ -100,14 +100,14 @@ fn path_errors(location: &Path, config: &Config, sandbox: &Sandbox) -> Vec<Strin
         ("audit-log", config.audit_log.as_ref()),
     ];
     for (name, path) in paths.into_iter().filter_map(|(name, path)| Some((name, location.join(path?)))) {
-        errors.extend(sandbox.check(name, &path).err().or_else(|| unwritable(name, &path, location)));
+        errors.extend(sandbox.check(name, &path).err().or_else(|| unwritable(name, &path, location, sandbox)));
     }
     errors
 }
 
 /// An installation gives the member its own folder, and no other.
-fn unwritable(name: &str, path: &Path, location: &Path) -> Option<String> {
-    if path.starts_with(location) || path.starts_with(provision::STATE_DIRECTORY) {
+fn unwritable(name: &str, path: &Path, location: &Path, sandbox: &Sandbox) -> Option<String> {
+    if path.starts_with(location) || sandbox.provides(path) {
         return None;
     }
 

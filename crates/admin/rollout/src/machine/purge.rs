@@ -29,7 +29,10 @@ pub fn protect() -> Result<()> {
     let Some((path, text)) = unguarded_script() else { return Ok(()) };
 
     // dpkg itself deletes a package's files of settings, unless another package has diverted them.
-    run(Command::new("dpkg-divert").args(["--package", "quorate", "--no-rename", "--add", "/etc/default/etcd"]))?;
+    let divert = |arguments: &[&str]| run(Command::new("dpkg-divert").args(arguments).arg("/etc/default/etcd"));
+    if divert(&["--listpackage"])?.trim().is_empty() {
+        divert(&["--package", "quorate", "--no-rename", "--add"])?;
+    }
 
     // The guard comes last, because only it shows a later run that this step is done.
     let (interpreter, rest) = text.split_once('\n').unwrap_or((&text, ""));

@@ -141,7 +141,7 @@ fn takes_program(situation: &Situation, host: &Host, found: &Found) -> Result<bo
     }
 }
 
-/// The files of a host that would be overwritten, and that no run has written or that have a later certificate.
+/// The files of a host that would be overwritten, and that no run has written or that are newer.
 pub fn conflicts(situation: &Situation, host: &Host, wanted: &Wanted) -> Vec<String> {
     let Some(installed) = situation.own(host) else { return Vec::new() };
     let record = situation.record(host).filter(|record| !record.files.is_empty() || record.unfinished.is_some());
@@ -162,14 +162,26 @@ pub fn conflicts(situation: &Situation, host: &Host, wanted: &Wanted) -> Vec<Str
     };
 
     let overwritten = installed.files.iter().filter(|(name, _)| wanted.files.contains_key(*name));
-    let is_later = |name: &str, text: &str| {
-        name.ends_with("-issuer.pem")
-            && tls::issue_time(text.as_bytes()) > tls::issue_time(wanted.files[name].as_bytes())
-    };
-    overwritten
-        .filter(|(name, text)| !is_known(name, text) || is_later(name, text))
-        .map(|(name, _)| name.clone())
-        .collect()
+    let is_conflict =
+        |name: &str, text: &str| !is_known(name, text) || is_step_back(name, &installed.files, &wanted.files);
+    overwritten.filter(|(name, text)| is_conflict(name, text)).map(|(name, _)| name.clone()).collect()
+}
+
+/// Whether the folder has an earlier certificate than the host, or trusts a further authority without a later one. Each
+/// command that changes the authorities also issues new certificates.
+fn is_step_back(name: &str, host: &Files, folder: &Files) -> bool {
+    let issued = |name: &str| [host, folder].map(|files| tls::issue_time(files.get(name)?.as_bytes()));
+    if name.ends_with("-issuer.pem") {
+        let [installed, wanted] = issued(name);
+        return wanted < installed;
+    }
+
+    let Some(port) = name.strip_suffix("-ca.pem") else { return false };
+    let [installed, wanted] = issued(&format!("{port}-issuer.pem"));
+    let trusted = tls::authority_ids(host[name].as_bytes());
+    files::is_authority(name)
+        && wanted <= installed
+        && tls::authority_ids(folder[name].as_bytes()).iter().any(|id| !trusted.contains(id))
 }
 
 fn without_lists(text: &str) -> Option<String> {

@@ -57,7 +57,10 @@ fn occupation(situation: &Situation, host: &Host, found: &Found) -> Option<Strin
             "has another member of this cluster in {}, and a host has one unit. Correct the address or --ssh",
             host.installed()?.location.display()
         )),
-        _ => None,
+        _ => found.facts.foreign_command.as_ref().map(|command| {
+            let program = found.facts.program_path.display();
+            format!("has a unit etcd that starts {command}. Let its ExecStart name {program}, also behind a wrapper")
+        }),
     }
 }
 

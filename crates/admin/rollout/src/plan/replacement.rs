@@ -20,7 +20,11 @@ pub fn add(situation: &Situation, plan: &mut Plan) {
             (Role::Former, Err(Unlinked::Unreachable(_))) if is_lost(situation, host) => {}
             (Role::Former, Err(Unlinked::Unreachable(_))) => unconfirmed.push(host),
             (Role::Former, Err(Unlinked::Unusable(reason))) => {
-                plan.obstacles.push(format!("the old host {} cannot be checked: {reason}", host.title()));
+                plan.obstacles.push(format!(
+                    "the old host {} cannot be checked: {reason}. {}",
+                    host.title(),
+                    host.if_other_machine()
+                ));
             }
             (_, Ok(found)) => occupied(situation, number, found, plan),
             (Role::Member(_), Err(_)) => {}

@@ -49,7 +49,12 @@ fn jobs_with_fresh_copies_apply_each_commit_and_see_what_colleagues_have_done() 
     assert_eq!(application("tool")["roles"], json!(["root"]), "{status}");
     assert_eq!([&application("app")["isRevoked"], &application("root")["isRevoked"]], [true, false], "{status}");
 
-    // A copy must not take a later certificate away.
+    // A copy must neither bring back an authority, nor take a later certificate away.
+    site.operator.run(
+        "cp -a secrets wider; etcdutl cluster init --output other m1=192.0.2.11
+        cat other/admin/authority/client-ca.pem >>wider/m2/authority/client-ca.pem",
+    );
+    site.refused("etcdutl cluster apply --yes wider", &["m2 at 192.0.2.12 has a change in authority/client-ca.pem"]);
     site.admin("etcdutl cluster renew cluster/m1 --add-name etcd.example.com; etcdutl cluster apply --yes");
     site.refused(&job("max-txn-ops: 300", "apply --yes"), &["m1 at 192.0.2.11", "is newer than these folders"]);
 

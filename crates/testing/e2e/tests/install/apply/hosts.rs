@@ -66,6 +66,7 @@ fn checks_see_the_sandbox_and_a_host_that_rejects_the_key_is_not_lost() {
     host.run("rm .ssh/authorized_keys");
     for lost in ["", "--lost m1"] {
         let recover = format!("etcdutl cluster recover --yes --output recovered {lost} m2=192.0.2.12");
-        site.refused(&recover, &["it answers, and the login fails", "Permission denied"]);
+        site.refused(&recover, &["it answers, and the login fails", "Permission denied", "--ssh m1=gone.invalid"]);
     }
+    site.admin("etcdutl cluster recover --dry-run --output recovered --lost m1 --ssh m1=gone.invalid m2=192.0.2.12 --backup /mnt/backup/etcd");
 }

@@ -112,7 +112,8 @@ fn a_revert_that_would_make_the_garbage_collector_delete_an_object_is_refused() 
     let uid = get(&node, "default", "configmap/owner")["metadata"]["uid"].clone();
     let reference = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": uid});
     kubectl(&format!("patch secret/kept --patch={}", json!({"metadata": {"ownerReferences": [reference]}})));
-    let refused = etcdctl(&node, &format!("revert /registry/configmaps/default/owner --yes --rev {before}"));
+    let refused =
+        etcdctl(&node, &format!("revert /registry/configmaps/default/owner --yes --delete-new --rev {before}"));
     assert!(String::from_utf8_lossy(&refused.stderr).contains("would delete any dependents"), "{refused:?}");
 
     let revert = format!("revert /registry/secrets/default/kept --yes --rev {}", revision(&node));

@@ -233,7 +233,10 @@ async fn no_command_deletes_an_object_of_kubernetes_unless_that_is_asked_for() {
     store.load("--prune /k/ --dry-run", &file).expect(1, &refusal);
     store.load("--prune /k/ --yes", &file).expect(1, &refusal);
     store.run(&format!("revert /k/ --prefix --delete-new --rev {before} --yes")).await.expect(1, &refusal);
-    store.run(&format!("revert /k/job --rev {before} --until-rev {after} --yes")).await.expect(1, &refusal);
+    store
+        .run(&format!("revert /k/job --rev {before} --until-rev {after} --delete-new --yes"))
+        .await
+        .expect(1, &refusal);
     assert!(store.get("/k/job").await.is_some());
 
     store.load("--prune /k/ --yes --ignore-controllers", &file).expect(0, &[]);

@@ -67,7 +67,7 @@ fn socket(local: u16, remote: u16) -> Option<String> {
 
 /// A connection across the partition is silent, and is closed when the partition ends.
 async fn relay(mut connection: Connection, to: usize, mut minority: watch::Receiver<Minority>) -> io::Result<()> {
-    let accepted = Instant::now();
+    let accepted = connection.accepted.into_std();
     let ports = (connection.caller.peer_addr()?.port(), connection.caller.local_addr()?.port());
     tokio::select! {
         biased;
