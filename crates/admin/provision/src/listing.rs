@@ -25,6 +25,8 @@ pub struct MemberFolder {
 
 /// The folder of an application, or of the operator.
 pub struct ClientFolder {
+    /// Where it is.
+    pub path: PathBuf,
     /// Its name is that of the user.
     pub holder: Holder,
     /// When that certificate expires.
@@ -64,7 +66,7 @@ impl Admin {
         let read = |folder: folders::Folder| {
             let (_, certificate) = pair(&folder.path).read()?;
             let expiry = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(certificate.not_after.unsigned_abs());
-            Ok(ClientFolder { holder: folder.holder, expiry })
+            Ok(ClientFolder { path: folder.path, holder: folder.holder, expiry })
         };
         clients.map(read).collect()
     }

@@ -177,9 +177,9 @@ pub fn client(admin: &Admin, endpoints: Vec<String>, authorities: PathBuf) -> Re
 }
 
 impl Admin {
-    /// A client as root whose connections go to this socket, and must reach a member with a certificate for `host`.
-    pub fn client_through(&self, socket: &Path, host: &str) -> Result<Client> {
-        let Pair { certificate, key } = pair(&self.path);
+    /// A client with the certificate in `folder`. It connects to this socket, and must reach the member on `host`.
+    pub fn client_through(&self, folder: &Path, socket: &Path, host: &str) -> Result<Client> {
+        let Pair { certificate, key } = pair(folder);
         let mut tls =
             Tls::default().with_authorities(trusted_file(&self.path, Port::Client)).with_pair(certificate, key);
         tls.server_name = Some(host.to_owned());

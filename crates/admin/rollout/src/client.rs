@@ -1,15 +1,17 @@
-//! Uses a member as a client does, with the operator's certificate.
+//! Uses a member as a client does, with the certificates on the operator's machine.
 //!
 //! The host only relays the bytes of TLS to its client port. It therefore never gets the operator's key, and the
 //! operator's machine needs no route to the member.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
-use quorate_client::Client;
+use provision::ClientFolder;
+use quorate_client::{Client, Code};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
 
@@ -21,6 +23,8 @@ use crate::wire::Request;
 const KEY: &str = "quorate-apply-probe";
 /// A member that refuses a value of this size is of no use.
 const VALUE_BYTES: usize = 1024;
+/// Each takes a handshake before and after every restart.
+const APPLICATIONS_MAX: usize = 10;
 /// How long the client may add to what it sends, before the host is asked again.
 const GATHERING: Duration = Duration::from_millis(5);
 
@@ -42,7 +46,26 @@ impl Rollout<'_> {
             client.range(RangeRequest { key: KEY.into(), ..RangeRequest::default() }).await?;
             client.txn(TxnRequest { compare: vec![never], success, failure: Vec::new() }).await.map(drop)
         };
-        self.as_client(number, work).unwrap_or(Ok(()))
+        self.as_client(number, None, work).unwrap_or(Ok(()))
+    }
+
+    /// The folders of the applications that this member admits.
+    pub(crate) fn admitted(&mut self, number: usize) -> Vec<ClientFolder> {
+        let Some(admin) = self.operator.as_ref().map(|operator| operator.admin) else { return Vec::new() };
+        let folders = admin.client_folders().unwrap_or_default().into_iter().filter(|it| it.path != admin.path());
+        folders.take(APPLICATIONS_MAX).filter(|folder| self.admits(number, folder).is_ok()).collect()
+    }
+
+    /// An application has no permission for the key, but must get far enough to be told so.
+    pub(crate) fn admits(&mut self, number: usize, folder: &ClientFolder) -> Result<(), String> {
+        let work = async |client: Client| match client
+            .range(RangeRequest { key: KEY.into(), ..RangeRequest::default() })
+            .await
+        {
+            Err(error) if error.code() != Some(Code::PermissionDenied) => Err(error),
+            _ => Ok(()),
+        };
+        self.as_client(number, Some(&folder.path), work).unwrap_or(Ok(()))
     }
 
     /// The users of the cluster with their roles, if this member tells them.
@@ -52,13 +75,15 @@ impl Rollout<'_> {
             let users = futures_util::future::try_join_all(names.iter().map(|name| client.user_get(name))).await?;
             Ok(names.into_iter().zip(users.into_iter().map(|user| user.roles)).collect())
         };
-        self.as_client(number, work)?.ok()
+        self.as_client(number, None, work)?.ok()
     }
 
-    /// `None` without an admin folder, or if the program on the host cannot relay.
+    /// `folder` is that of an application, or else the operator's. `None` without an admin folder,
+    /// or if the program on the host cannot relay.
     fn as_client<T>(
         &mut self,
         number: usize,
+        folder: Option<&Path>,
         work: impl AsyncFnOnce(Client) -> quorate_client::Result<T>,
     ) -> Option<Result<T, String>> {
         let admin = self.operator.as_ref()?.admin;
@@ -72,7 +97,9 @@ impl Rollout<'_> {
             let directory = tempfile::tempdir()?;
             let socket = directory.path().join("member");
             let listener = UnixListener::bind(&socket)?;
-            let client = admin.client_through(&socket, &host.address).map_err(io::Error::other)?;
+            let client = admin
+                .client_through(folder.unwrap_or(admin.path()), &socket, &host.address)
+                .map_err(io::Error::other)?;
 
             tokio::select! {
                 result = work(client) => result.map_err(|error| io::Error::other(provision::reason(&error))),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use inspect::words::{duration, list};
-use provision::Position;
+use provision::{ClientFolder, Position};
 
 use crate::error::{Error, Result, failed};
 use crate::gather::{POLL, Rollout};
@@ -252,7 +252,7 @@ impl Run<'_, '_> {
         }
 
         // Nothing shows that clients were served before this run, so nothing is undone.
-        match changes.iter().find_map(|change| self.await_service(change)) {
+        match changes.iter().find_map(|change| self.await_service(change, &[])) {
             None => Ok(()),
             Some(Absence { host, reason }) => Err(Error::Failed(format!(
                 "the members run, but {} {reason}. Correct the cause, and repeat this command",
@@ -270,7 +270,7 @@ impl Run<'_, '_> {
             };
             let change = changes.remove(changes.iter().position(|change| !leads(change)).unwrap_or(0));
 
-            let has_served = self.serves_before(&change, &health);
+            let served = self.served_before(&change, &health);
             self.await_safe_restart(&change)?;
             self.install(&change)?;
             self.await_safe_restart(&change)?;
@@ -280,7 +280,9 @@ impl Run<'_, '_> {
             if let Some(absence) = self.await_return(&[(&change, unit_status)], true)? {
                 return Err(self.give_up(std::slice::from_ref(&change), absence));
             }
-            if has_served && let Some(absence) = self.await_service(&change) {
+            if let Some(applications) = served
+                && let Some(absence) = self.await_service(&change, &applications)
+            {
                 return Err(self.give_up(std::slice::from_ref(&change), absence));
             }
 
@@ -354,21 +356,22 @@ impl Run<'_, '_> {
         Ok(None)
     }
 
-    /// Whether a client is served by this member, or by the others if it is down. If not, the change may be the remedy,
-    /// and may work only once all members have it.
-    fn serves_before(&mut self, change: &Change, health: &Health) -> bool {
+    /// The applications that this member admits, or another one if it is down. `None` if it does not even serve the
+    /// operator. The change may then be the remedy, and may work only once all members have it.
+    fn served_before(&mut self, change: &Change, health: &Health) -> Option<Vec<ClientFolder>> {
         let is_voter =
             |wanted: &Wanted| health.at(&wanted.peer_url).is_some_and(|it| !it.is_learner && health.is_up(it));
         let voters =
             self.rollout.situation.members().filter(|(_, host, wanted)| host.found.is_ok() && is_voter(wanted));
-        let Some((number, ..)) = voters.max_by_key(|(number, ..)| *number == change.host) else { return false };
+        let (number, ..) = voters.max_by_key(|(number, ..)| *number == change.host)?;
 
         // A moment without a leader must not excuse the member from the test after its restart.
-        (0..BASELINE_ATTEMPTS).any(|_| self.rollout.read_and_write(number).is_ok())
+        let serves = (0..BASELINE_ATTEMPTS).any(|_| self.rollout.read_and_write(number).is_ok());
+        serves.then(|| self.rollout.admitted(number))
     }
 
     /// Waits until a client can read and write at a member that has returned. A learner serves none.
-    fn await_service(&mut self, change: &Change) -> Option<Absence> {
+    fn await_service(&mut self, change: &Change, applications: &[ClientFolder]) -> Option<Absence> {
         if self.health().is_some_and(|health| health.at(&change.peer_url).is_some_and(|member| member.is_learner)) {
             return None;
         }
@@ -376,12 +379,23 @@ impl Run<'_, '_> {
         self.progress(change.host, "trying it as a client");
         let deadline = Instant::now() + SERVICE_TIMEOUT.min(self.wait);
         loop {
-            let error = self.rollout.read_and_write(change.host).err()?;
+            let reason = self.refusal(change.host, applications)?;
             if Instant::now() >= deadline {
-                return Some(Absence { host: change.host, reason: format!("serves no client ({error})") });
+                return Some(Absence { host: change.host, reason });
             }
             std::thread::sleep(POLL);
         }
+    }
+
+    /// Whom a member does not serve, as the rest of a sentence.
+    fn refusal(&mut self, number: usize, applications: &[ClientFolder]) -> Option<String> {
+        if let Err(error) = self.rollout.read_and_write(number) {
+            return Some(format!("serves no client ({error})"));
+        }
+        applications.iter().find_map(|folder| {
+            let error = self.rollout.admits(number, folder).err()?;
+            Some(format!("no longer admits the application {} ({error})", folder.holder.name))
+        })
     }
 
     /// What a member that runs still lacks.

@@ -21,8 +21,9 @@ use crate::wire::{self, GREETING, HEARTBEAT, Offer, Request};
 const SCRIPT: &str = include_str!("host.sh");
 /// A host that hangs or is switched off counts as lost after half a minute.
 const SSH_OPTIONS: [&str; 4] = ["-T", "-oConnectTimeout=10", "-oServerAliveInterval=5", "-oServerAliveCountMax=6"];
-/// A user's settings for interactive logins would replace the command, or open ports and share keys beside it.
-const NOT_INTERACTIVE: [&str; 6] = [
+/// A user's settings for interactive logins would hide errors, replace the command, or open ports and share keys.
+const NOT_INTERACTIVE: [&str; 7] = [
+    "-oLogLevel=INFO",
     "-oRemoteCommand=none",
     "-oClearAllForwardings=yes",
     "-oPermitLocalCommand=no",

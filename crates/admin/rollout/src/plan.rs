@@ -189,6 +189,8 @@ impl Plan {
                  -u etcd` on their hosts. If they do not serve, stop them there, and repeat this command"
                     .to_owned(),
             );
+        } else if members().any(|host| matches!(host.found, Err(Unlinked::Unusable(_)))) {
+            // That host is an obstacle already, and its member may be serving.
         } else if !situation.is_first_start() && !situation.is_local && names.len() <= voters / 2 {
             let found = if names.is_empty() { "no host".to_owned() } else { format!("only {}", list(&names)) };
             self.obstacles.push(format!(

@@ -75,7 +75,11 @@ impl Rollout<'_> {
         }
         Ok(Status {
             applications,
-            summary: health.map_or("no member answers".to_owned(), |health| health.summary.clone()),
+            summary: match health {
+                Some(health) => health.summary.clone(),
+                None if situation.hosts.iter().all(|host| host.found.is_err()) => "no host could be asked".to_owned(),
+                None => "no member answers".to_owned(),
+            },
             hosts: situation.members().map(|(_, host, wanted)| host_status(situation, host, wanted)).collect(),
             backup_age: ages.reduce(f64::min),
             backup_failure: health.and_then(|health| health.archive_failure().cloned()),
@@ -104,7 +108,7 @@ impl Rollout<'_> {
         let ledgers: Vec<_> =
             situation.members().filter_map(|(_, host, _)| situation.own(host)).map(Installed::ledger).collect();
         let admin = self.operator.as_ref().expect("only an operator asks for the status").admin;
-        for ClientFolder { holder, expiry } in admin.client_folders()? {
+        for ClientFolder { holder, expiry, .. } in admin.client_folders()? {
             let application = all.entry(holder.name.clone()).or_default();
             let is_deleted = users.is_some() && application.roles.is_none();
             application.is_revoked = is_deleted || ledgers.iter().any(|ledger| ledger.is_revoked(&holder));

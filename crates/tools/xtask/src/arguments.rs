@@ -1,6 +1,6 @@
 //! The command line of `cargo x`.
 
-use crate::{chaos, dist, mutants};
+use crate::{chaos, dist, migrate, mutants};
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -122,17 +122,16 @@ pub enum Task {
         client_options: chaos::ClientOptions,
     },
     /// Runs three members under a steady load with restarts, and checks that their use of resources stays flat
-    #[command(disable_help_flag = true)]
     Soak {
-        #[arg(allow_hyphen_values = true)]
-        arguments: Vec<String>,
+        /// The duration of the load; 60 by default
+        #[arg(long)]
+        minutes: Option<u32>,
+        /// Txns per second; 100 by default
+        #[arg(long)]
+        rate: Option<u32>,
     },
     /// Gives clusters of the real etcd a random history, and moves them to Quorate and back under load
-    #[command(disable_help_flag = true)]
-    Migrate {
-        #[arg(allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    Migrate(migrate::Options),
     /// Writes the table with which Kubernetes objects are decoded, from the Go modules of Kubernetes
     KubernetesSchema,
     /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.5, and prints their directories

@@ -6,7 +6,6 @@ use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{real_etcd, shell};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -99,26 +98,6 @@ pub fn clients(options: &ClientOptions) -> Result<()> {
 
 fn command(bin: &Path) -> Command {
     command_for(bin, &bin.join("etcd"))
-}
-
-/// Replaces this process with a mode of `chaos`, so that signals reach it.
-pub fn exec(mut mode: Command, arguments: &[String]) -> Result<()> {
-    Err(mode.args(arguments).exec()).context("cannot start chaos")
-}
-
-/// The mode builds the server, unless `QUORATE_BIN` is set.
-pub fn soak() -> Result<Command> {
-    let mut command = Command::new(Profile::Optimised.programs(&["chaos"])?.join("chaos"));
-    command.arg("soak");
-    Ok(command)
-}
-
-/// Like [`soak`]. By default, it tries one seed for each release of etcd.
-pub fn migrate() -> Result<Command> {
-    real_etcd::all()?;
-    let mut command = Command::new(Profile::Optimised.programs(&["chaos"])?.join("chaos"));
-    command.arg("migrate");
-    Ok(command)
 }
 
 fn command_for(bin: &Path, server: &Path) -> Command {

@@ -4,8 +4,8 @@ use crate::build::Profile;
 use crate::clients::Driver;
 use crate::schedule::{self, Step};
 use crate::{
-    chaos, chart, clients, compat, console, dist, e2e, kubernetes_storage, packages, reference, shell, tidy, tools,
-    workflows,
+    chaos, chart, clients, compat, console, dist, e2e, kubernetes_storage, migrate, packages, reference, shell, tidy,
+    tools, workflows,
 };
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
@@ -117,7 +117,7 @@ const FURTHER: [Step; 27] = [
     ("patroni", clients::patroni),
     ("kubernetes", kubernetes_storage::check),
     ("console", console::test),
-    ("migrate", || shell::run(chaos::migrate()?)),
+    ("migrate", migrate::check),
     ("install", e2e::install),
     ("histories", explore_histories),
     ("all-models", || check_model(&["long", "conditions"])),

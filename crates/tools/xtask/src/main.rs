@@ -20,6 +20,7 @@ mod go;
 mod imports;
 mod kubernetes_schema;
 mod kubernetes_storage;
+mod migrate;
 mod mutants;
 mod outcome;
 mod packages;
@@ -29,6 +30,7 @@ mod reference;
 mod rules;
 mod schedule;
 mod shell;
+mod soak;
 mod tidy;
 mod tools;
 mod workflows;
@@ -66,8 +68,8 @@ fn main() -> Result<()> {
         Task::Chaos { minutes, seed, members, leaders, .. } => {
             chaos::run(&[chaos::Options { minutes, seed, members, leaders, ..Default::default() }])
         }
-        Task::Soak { arguments } => chaos::exec(chaos::soak()?, &arguments),
-        Task::Migrate { arguments } => chaos::exec(chaos::migrate()?, &arguments),
+        Task::Soak { minutes, rate } => soak::run(minutes, rate),
+        Task::Migrate(options) => migrate::run(options),
         Task::Mutants(options) => mutants::run(options),
         Task::KubernetesSchema => kubernetes_schema::run(),
         Task::RealEtcd { all } => {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use archive::{Credentials, LocalDirectory, Location};
 use config::Config;
+use rustix::fs::{Access, AtFlags, CWD, accessat};
 use syntax::Url;
 use syntax::go::size::si;
 use syntax::go::system_error;
@@ -28,6 +29,8 @@ use crate::wire::{Checked, LocalArchive, ROLE_VARIABLE};
 pub const ARCHIVE_ROLE: &str = "archive";
 /// A start needs space for a new file of each log.
 const FREE_BYTES_MIN: u64 = 256 << 20;
+/// With less, a member cannot even announce itself, or pass the trial after its restart.
+const REQUEST_BYTES_MIN: usize = 2048;
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// See [`Request::Check`](crate::wire::Request::Check). `installed` is the folder of the member that the host has now.
@@ -61,6 +64,11 @@ pub fn all(
         local_archive: local_archive(&config, &data),
         space_error: space_error(&data, data_bytes + FREE_BYTES_MIN),
     };
+
+    if config.max_request_bytes < REQUEST_BYTES_MIN {
+        let bytes = config.max_request_bytes;
+        checked.errors.push(format!("requests of more than {bytes} bytes would be refused. Set max-request-bytes to at least {REQUEST_BYTES_MIN}"));
+    }
 
     // The ports of a member that runs, or is about to, become free at its restart.
     let is_stopped = Unit::read()?.status().state == crate::wire::UnitState::Stopped;
@@ -112,7 +120,7 @@ fn unwritable(name: &str, path: &Path, location: &Path, sandbox: &Sandbox) -> Op
     }
 
     let existing = path.ancestors().find(|it| it.exists())?;
-    let may_write = || Ok(rustix::fs::access(existing, rustix::fs::Access::WRITE_OK).is_ok());
+    let may_write = || Ok(accessat(CWD, existing, Access::WRITE_OK, AtFlags::EACCESS).is_ok());
     let is_writable = match Account::find() {
         Some(account) => account.act(may_write).unwrap_or(true),
         None => existing.metadata().is_ok_and(|found| found.mode() & 0o002 != 0),

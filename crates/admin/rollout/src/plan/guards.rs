@@ -128,7 +128,10 @@ fn edits(situation: &Situation, host: &Host, wanted: &Wanted, own: &Installed) -
     let remedy = if situation.is_local {
         "Make the same change in the folder, or overwrite it with --discard".to_owned()
     } else {
-        format!("--adopt {0} takes it into the folder, and --discard {0} overwrites it", host.name)
+        format!(
+            "Use the current folders if these are outdated. Otherwise --adopt {0} takes it into the folder, and --discard {0} overwrites it",
+            host.name
+        )
     };
     Some(format!("has a change in {what} that was made on the host, or is newer than these folders. {remedy}"))
 }

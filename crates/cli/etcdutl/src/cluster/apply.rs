@@ -196,7 +196,7 @@ fn show(plan: &Plan) -> Result<()> {
 
 /// The plan as JSON.
 pub fn object(plan: &Plan) -> Value {
-    json!({ "steps": plan.steps, "obstacles": plan.obstacles, "gaps": plan.gaps, "notes": plan.notes })
+    json!({ "steps": plan.steps, "obstacles": plan.obstacles, "gaps": plan.gaps, "notes": plan.notes, "hasOutage": plan.has_outage })
 }
 
 /// With [`EXIT_CODE`], fails without a further message unless all is applied.

@@ -65,13 +65,12 @@ fn jobs_with_fresh_copies_apply_each_commit_and_see_what_colleagues_have_done() 
 #[test]
 fn a_change_that_locks_clients_out_is_undone_at_the_first_member() {
     let site = Site::with_cluster(&[11, 12, 13]);
-    site.operator.run("cp -a cluster secrets");
-
-    let other_clients = "sed -i 's|^client-transport-security:|&\\n  allowed-cn: [nobody]|' secrets/admin/common.yaml";
-    for (prepare, line) in [("true", "max-request-bytes: 100"), (other_clients, "")] {
+    for (allowed, reason) in [("nobody", "serves no client"), ("root", "no longer admits the application app")] {
         let before = site.invocations();
-        let change = format!("{prepare}; {}", job(line, "apply --yes"));
-        site.refused(&change, &["serves no client", "has its previous settings back. The cluster runs again"]);
+        let edit =
+            format!("sed -i 's|^client-transport-security:|&\\n  allowed-cn: [{allowed}]|' job/admin/common.yaml");
+        let change = format!("rm -rf job; cp -a cluster job; {edit}; etcdutl cluster apply --yes job");
+        site.refused(&change, &[reason, "has its previous settings back. The cluster runs again"]);
 
         assert_eq!(site.invocations().iter().zip(&before).filter(|(now, before)| now != before).count(), 1);
         site.assert_applied("cluster");

@@ -64,6 +64,9 @@ fn checks_see_the_sandbox_and_a_host_that_rejects_the_key_is_not_lost() {
     site.operator.retry("etcdctl history key --archive /mnt/backup/etcd | grep -q value");
 
     host.run("rm .ssh/authorized_keys");
+    site.operator.run("echo 'LogLevel QUIET' >>.ssh/config");
+    let status = site.admin("etcdutl cluster status");
+    assert!(status.contains("no host could be asked") && !status.contains("recover"), "{status}");
     for lost in ["", "--lost m1"] {
         let recover = format!("etcdutl cluster recover --yes --output recovered {lost} m2=192.0.2.12");
         site.refused(&recover, &["it answers, and the login fails", "Permission denied", "--ssh m1=gone.invalid"]);

@@ -64,6 +64,7 @@ fn wrong_settings_leave_all_members_running(site: &Site) {
     );
     site.operator.run("rm cluster/admin/archive.env");
     site.refused(&with("quota-backend-bytes: 8192"), &["nothing was changed", "leaves no space for writes"]);
+    site.refused(&with("max-request-bytes: 10"), &["nothing was changed", "more than 10 bytes would be refused"]);
     site.refused(&with("audit-log: /usr/audit.log"), &["nothing was changed", "the sandbox of the unit"]);
     site.refused(&with("audit-log: /var/log/audit.log"), &["nothing was changed", "the user etcd cannot write"]);
     assert_eq!(site.invocations(), before);
