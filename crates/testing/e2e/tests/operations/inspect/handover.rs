@@ -50,7 +50,8 @@ async fn with_users_a_renewal_waits_for_no_disk() {
     let hasty = root.clone().with_timeout(Some(Duration::from_millis(300)));
     until("all stores block, with committed entries left", async || {
         let are_blocked = disks.iter().all(|disk| disk.affected_calls() > 0);
-        hasty.put(put_request("key", "")).await.err().filter(|_| are_blocked)
+        let error = hasty.put(put_request("key", "")).await.err();
+        if are_blocked { error } else { None }
     })
     .await;
     assert!(testkit::in_time("a renewal", root.lease_keep_alive_once(LEASE)).await.expect("a renewal").ttl > 0);
