@@ -163,8 +163,10 @@ async fn a_revocation_in_the_archive_outlasts_a_restore_with_an_older_admin_fold
     };
     setup.admin(&format!("{ADD}; etcdctl role add last-role; cp -r cluster older")).await;
     archived("last-role").await;
+    // A removal has several steps. The role shows that a snapshot is from after the last one.
     setup.admin("etcdctl put first 1; etcdctl put second 2; etcdutl cluster remove-client app").await;
-    archived("revoked/client/app").await;
+    setup.admin("etcdctl role add final-role").await;
+    archived("final-role").await;
 
     let (output, ..) = restore(&mut setup, "backup --rev 2 --admin older/admin").await;
     assert!(output.contains("app is skipped"), "{output}");
