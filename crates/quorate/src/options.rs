@@ -36,6 +36,8 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         initial_auth: config.initial_auth,
         initial_root_password: config.auth.initial_root_password.clone(),
         is_generated: config.initial_auth && config.security.clients.issuer.is_some(),
+        given: config.given(),
+        build: String::new(),
         certificates: Default::default(),
         own_identity: Default::default(),
         client_cert_auth: config.security.clients.needs_certificate,

@@ -27,12 +27,14 @@ pub struct AddedMember {
 
 /// Adds a learner to the running cluster, and writes its folder: `output`, or else one beside the admin folder.
 pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, warn: Warn<'_>) -> Result<AddedMember> {
+    admin.check_keys("a new host")?;
+    let host = &admin.place(host);
     if output.is_none() {
         admin.make_room_for(&host.name)?;
     }
     let folder = admin.new_folder(output, &host.name)?;
     let common = admin.common()?;
-    let settings = texts::configuration(host, "", "existing", common.text())?;
+    let settings = admin.with_certificates(texts::configuration(host, "", "existing", common.text())?)?;
     // A company's authority may exclude the name.
     let (holder, names) = (issue::host(&admin.ledger()?, &host.name), issue::configured_names(&settings));
     issue::host_issuer(admin, &admin.issuer(Port::Client)?, Port::Client, &holder, &names, LIFETIME_DEFAULT)?;
@@ -63,9 +65,9 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
 
     members.iter_mut().filter(|member| is_added(member)).for_each(|member| member.name.clone_from(&host.name));
     let settings = texts::joining(settings, &texts::initial_cluster(&members))?;
-    update::follow_members(&folders, &members, warn)?;
+    update::follow_members(admin, &folders, &members, warn)?;
     files::create_folder(&folder, || {
-        issue::write_member(admin, &folder, host, &settings, &Names::new(), warn)?;
+        issue::write_member(admin, &folder, &host.name, &settings, &Names::new(), warn)?;
         Shared::read(admin)?.begin(&folder)
     })?;
     let mut others = folders.iter().flat_map(|folder| &folder.names);

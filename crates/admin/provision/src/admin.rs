@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use tls::{Holder, Issuer, LEDGER_FILE, Ledger, Pair};
 
+use crate::adoption::Adoption;
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::port::Port;
@@ -19,6 +20,7 @@ pub struct Admin {
     pub(crate) path: PathBuf,
     /// See [`Admin::choose_plain_certificates`].
     pub(crate) is_plain: bool,
+    pub(crate) adoption: Option<Adoption>,
     _lock: Option<File>,
 }
 
@@ -78,7 +80,7 @@ impl Admin {
             write_authority(&path, port, &issuer, &issuer.added_to(b""))?;
         }
         files::write(&path.join("common.yaml"), common, PUBLIC)?;
-        Ok(Admin { path, is_plain: true, _lock: None })
+        Ok(Admin { path, is_plain: true, adoption: None, _lock: None })
     }
 
     /// Opens and locks an admin folder.
@@ -89,7 +91,7 @@ impl Admin {
             return Err(Error::NotAdmin(path));
         }
         let is_plain = files::entries(&path.join("hosts")).iter().any(|host| has_plain_certificate(host));
-        Ok(Admin { path, is_plain, _lock })
+        Ok(Admin { adoption: Adoption::read(&path)?, path, is_plain, _lock })
     }
 
     /// Hosts get a finished certificate for the client port, and no key to sign one. Once one host has such a
@@ -161,12 +163,14 @@ impl Admin {
 
     /// Whether the hosts have got the key of a current authority.
     pub(crate) fn has_shared_keys(&self) -> Result<bool> {
-        Ok(are_shared(&[self.issuer(Port::Peer)?], &[self.issuer(Port::Client)?]))
+        Ok(self.adoption.is_none() && are_shared(&[self.issuer(Port::Peer)?], &[self.issuer(Port::Client)?]))
     }
 
     /// The same, also during the rotation that ends this.
     pub(crate) fn trusts_shared_keys(&self) -> Result<bool> {
-        Ok(self.has_shared_keys()? || are_shared(&self.retiring(Port::Peer)?, &self.retiring(Port::Client)?))
+        let had_them =
+            self.adoption.is_none() && are_shared(&self.retiring(Port::Peer)?, &self.retiring(Port::Client)?);
+        Ok(self.has_shared_keys()? || had_them)
     }
 
     /// Warns if a renewal cannot end the warnings about an expiry.
@@ -212,7 +216,8 @@ impl Admin {
         let text = files::read(&file)?;
         let lines = text.lines().map(|line| if line.trim_end() == "---" { "" } else { line });
         let settings = Settings::parse(&file, lines.flat_map(|line| [line, "\n"]).collect())?;
-        if settings.has("peer-transport-security") { Ok(settings) } else { Err(Error::NoTls(file)) }
+        let is_complete = settings.has("peer-transport-security") || self.adoption.is_some();
+        if is_complete { Ok(settings) } else { Err(Error::NoTls(file)) }
     }
 
     /// The lifetime of the certificates that the operator issues for hosts.

@@ -103,6 +103,7 @@ pub async fn add_client(
     lifetime: Option<Duration>,
     warn: Warn<'_>,
 ) -> Result<AddedClient> {
+    admin.check_client_keys("add-client")?;
     let folder = admin.new_folder(output, user)?;
     let running = Running::connect(admin).await?;
     running.warn_if_outdated(admin, warn)?;
@@ -145,7 +146,7 @@ pub async fn add_client(
     if keeps_roles && access.permission().is_some() {
         warn(Warning::PrefixOnlyChecked);
     }
-    let endpoints = update::all_client_urls(members);
+    let endpoints = update::all_client_urls(admin, members);
     let issued = files::create_folder(&folder, || {
         password.iter().try_for_each(|password| files::write(&folder.join(PASSWORD_FILE), password, files::SECRET))?;
         issue::write_client(admin, &folder, &holder, &endpoints, lifetime)

@@ -59,6 +59,12 @@ pub enum Error {
     /// This `common.yaml` would give a member without TLS.
     #[error("{} has no TLS settings; copy the shared part of a member's etcd.yaml into it", .0.display())]
     NoTls(PathBuf),
+    /// An adopted cluster lacks the keys for this purpose.
+    #[error(
+        "{0} needs the key of the cluster's authority, which these folders lack; nothing was changed. Give it once \
+         with `etcdutl cluster renew --ca-key FILE`"
+    )]
+    NoAuthority(&'static str),
     /// This admin folder is from before a rotation.
     #[error(
         "the members have an authority that {} lacks, so it is probably an outdated copy; nothing was changed. Use \
@@ -276,6 +282,10 @@ pub enum Warning {
     UnknownHost(PathBuf, String),
     /// A common setting has changed, and this folder has a value of its own for it.
     OwnValue(PathBuf, String),
+    /// This file of own settings is that of no member.
+    UnusedSettings(PathBuf),
+    /// An adopted cluster cannot revoke the certificates that it had before.
+    FirstCertificates,
 }
 
 impl fmt::Display for Warning {
@@ -386,6 +396,12 @@ impl fmt::Display for Warning {
                 "{}/etcd.yaml keeps its own value of {name}. Change it there too, unless this member is meant to \
                  differ",
                 path.display()
+            ),
+            Warning::UnusedSettings(file) => {
+                write!(out, "{} has no effect, because it is not NAME.yaml for a member", file.display())
+            }
+            Warning::FirstCertificates => out.write_str(
+                "certificates from before the adoption stay valid until `etcdutl cluster rotate` is finished",
             ),
             Warning::UnknownHost(admin, name) => write!(
                 out,

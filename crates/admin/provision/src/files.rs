@@ -90,7 +90,7 @@ pub fn check_new_folder(path: &Path) -> Result<()> {
         .map_err(failed("use", path))
 }
 
-/// Returns whether the folder exists.
+/// Fails unless the folder is new or empty. Returns whether it exists.
 pub fn check_unused(path: &Path) -> Result<bool> {
     // `rm -r FOLDER/*` leaves the hidden file.
     let is_own =

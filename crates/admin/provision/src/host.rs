@@ -21,7 +21,9 @@ pub struct Host {
     /// Where the other members and clients reach it.
     pub address: Address,
     /// The client port. The peer port is the next.
-    port: u16,
+    pub(crate) port: u16,
+    /// Whether the peer port and the client port have TLS.
+    pub(crate) is_secure: [bool; 2],
 }
 
 /// The host in a URL.
@@ -158,7 +160,7 @@ impl Host {
         let port = port.ok_or_else(|| {
             Error::Argument(format!("{name}: the port in {place:?} must be a number from 1 to 65534"))
         })?;
-        Ok(Host { name: name.to_owned(), address, port })
+        Ok(Host { name: name.to_owned(), address, port, is_secure: [true; 2] })
     }
 
     /// Parses the members of a new cluster, and checks that they can be in one.
@@ -179,11 +181,15 @@ impl Host {
 
     /// Where clients reach it.
     pub fn client_url(&self) -> String {
-        format!("https://{}:{}", self.address, self.port)
+        self.url(self.is_secure[1], self.port)
     }
 
     pub(crate) fn peer_url(&self) -> String {
-        format!("https://{}:{}", self.address, self.port + 1)
+        self.url(self.is_secure[0], self.port + 1)
+    }
+
+    fn url(&self, is_secure: bool, port: u16) -> String {
+        format!("{}://{}:{port}", if is_secure { "https" } else { "http" }, self.address)
     }
 
     /// The same ports at the address to listen on. etcd binds no name but `localhost`.

@@ -40,7 +40,7 @@ pub fn init(output: &Path, hosts: &[Host], choices: &Choices, warn: Warn<'_>) ->
         admin.record(|ledger| hosts.iter().for_each(|host| ledger.issue(issue::host(ledger, &host.name))))?;
         hosts.iter().zip(&folders).try_for_each(|(host, folder)| {
             let settings = texts::configuration(host, &initial.join(","), "new", &common)?;
-            issue::write_member(&admin, folder, host, &settings, &Names::new(), warn)?;
+            issue::write_member(&admin, folder, &host.name, &settings, &Names::new(), warn)?;
             Shared::read(&admin)?.begin(folder)
         })?;
         admin.warn_of_limits(warn)

@@ -11,7 +11,6 @@ use crate::admin::{
 };
 use crate::error::{Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
-use crate::host::Host;
 use crate::port::Port;
 use crate::settings::Settings;
 use crate::texts::{self, User};
@@ -63,17 +62,20 @@ pub fn newest_host(ledger: &Ledger, name: &str) -> Holder {
 pub fn write_member(
     admin: &Admin,
     folder: &Path,
-    host: &Host,
+    name: &str,
     settings: &Settings,
     extra: &Names,
     warn: Warn<'_>,
 ) -> Result<()> {
-    let holder = self::host(&admin.ledger()?, &host.name);
+    let holder = host(&admin.ledger()?, name);
     if renew_host(admin, folder, &holder, &(&configured_names(settings) | extra), None)?.is_some() {
         warn(Warning::OperatorRenews { host: holder.name, is_chosen: admin.is_plain });
     }
-    files::write(&host_copy(admin, &host.name).join("peer-url"), &host.peer_url(), PUBLIC)?;
-    files::write(&folder.join("etcd.default"), &texts::unit_settings(&host.name), SECRET)?;
+
+    let peer_url = settings.get("initial-advertise-peer-urls").and_then(|urls| urls.split(',').next());
+    files::write(&host_copy(admin, name).join("peer-url"), peer_url.unwrap_or_default(), PUBLIC)?;
+    let directory = if admin.adoption.is_some() { texts::ADOPTED_DIRECTORY } else { texts::STATE_DIRECTORY };
+    files::write(&folder.join("etcd.default"), &texts::unit_settings(directory, name), SECRET)?;
     files::write(&folder.join("etcd.yaml"), settings.text(), PUBLIC)
 }
 
@@ -150,9 +152,17 @@ pub fn write_client(
 ) -> Result<Issued> {
     set_endpoints(folder, endpoints)?;
     let issued = renew_client(admin, folder, holder, lifetime)?;
-    let user = if folder == admin.path { User::Operator } else { User::Application };
-    files::write(&folder.join("env"), &texts::env(&holder.name, fastrand::u64(..), user), PUBLIC)?;
+    if folder == admin.path {
+        write_operator_env(admin)?;
+    } else {
+        files::write(&folder.join("env"), &texts::env(&holder.name, fastrand::u64(..), User::Application), PUBLIC)?;
+    }
     Ok(issued)
+}
+
+pub fn write_operator_env(admin: &Admin) -> Result<()> {
+    let text = texts::env(ROOT_USER, fastrand::u64(..), User::Operator(&admin.login(&admin.path)?));
+    files::write(&admin.path.join("env"), &text, PUBLIC)
 }
 
 /// Without a `lifetime`, the certificate gets that of its predecessor.
@@ -171,7 +181,10 @@ pub fn renew_client(admin: &Admin, folder: &Path, holder: &Holder, lifetime: Opt
 
 /// Renews the certificate of the admin folder if that is due.
 pub fn renew_operator(admin: &Admin) -> Result<()> {
-    operator_issuer(admin)?.renew(&pair(&admin.path), &subject(&admin.path, &operator(), None), SystemTime::now())?;
+    if admin.issues(Port::Client) {
+        let subject = subject(&admin.path, &operator(), None);
+        operator_issuer(admin)?.renew(&pair(&admin.path), &subject, SystemTime::now())?;
+    }
     Ok(())
 }
 

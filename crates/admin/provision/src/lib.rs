@@ -5,14 +5,17 @@
 //!         ── a certificate ────────────▶ a folder for each application
 //! ```
 //!
-//! [`init()`] writes the first folders, and [`Layout`] those of a restored cluster. All other operations take the
-//! [`Admin`] folder. Only [`renew`] and [`rotate()`] replace keys. They, [`add_member`] and [`remove_member`] also
+//! [`init()`] writes the first folders, [`adopt()`] those of a running cluster, and [`Layout`] those of a restored one.
+//! All other operations take the [`Admin`] folder.
+//! Only [`renew`] and [`rotate()`] replace keys. They, [`add_member`] and [`remove_member`] also
 //! update the lists of members.
 //!
 //! This crate must never print, or put a key into a message. Warnings go to a callback.
 
 mod add;
 mod admin;
+mod adopt;
+mod adoption;
 mod choices;
 mod clients;
 mod error;
@@ -22,6 +25,7 @@ mod host;
 mod init;
 mod issue;
 mod listing;
+mod login;
 mod port;
 mod rehearsal;
 mod remove;
@@ -37,14 +41,17 @@ mod variables;
 
 pub use add::{AddedMember, add_member};
 pub use admin::Admin;
+pub use adopt::{Adopted, adopt};
+pub use adoption::{Adoption, Values};
 pub use choices::Choices;
 pub use clients::{Access, AddedClient, Application, Existing, add_client};
 pub use error::{Error, Skip, Warn, Warning};
 pub use files::hide_from_git;
-pub use files::read_text;
+pub use files::{check_unused, read_text};
 pub use host::{Address, Host, address_in, check_name};
 pub use init::{archive_location, init};
 pub use listing::{ClientFolder, MemberFolder};
+pub use login::Login;
 pub use port::Port;
 pub use remove::{remove_client, remove_member};
 pub use replaced::{FormerHost, Position, Recovery, Replaced};

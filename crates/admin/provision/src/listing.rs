@@ -8,7 +8,9 @@ use tls::{Holder, HolderKind};
 
 use crate::admin::{Admin, pair};
 use crate::error::{Error, Result, Skip, Warn, Warning};
+use crate::port::Port;
 use crate::settings::Settings;
+use crate::shared::OWN_DIRECTORY;
 use crate::{files, folders};
 
 /// The folder of a member.
@@ -57,12 +59,20 @@ impl Admin {
                 });
             }
         }
+
+        let is_used = |file: &PathBuf| {
+            found.iter().any(|it| it.path.with_added_extension("yaml").file_name() == file.file_name())
+        };
+        let is_visible = |file: &PathBuf| !file.file_name().unwrap_or_default().to_string_lossy().starts_with('.');
+        let own = files::entries(&self.path.join(OWN_DIRECTORY)).into_iter().filter(is_visible);
+        own.filter(|file| !is_used(file)).map(Warning::UnusedSettings).for_each(warn);
         Ok(found)
     }
 
     /// This folder, and those of the applications that are not removed.
     pub fn client_folders(&self) -> Result<Vec<ClientFolder>> {
         let clients = folders::all(self, None, &drop)?.into_iter().filter(folders::Folder::is_client);
+        let clients = clients.filter(|folder| self.issues(Port::Client) || pair(&folder.path).certificate.exists());
         let read = |folder: folders::Folder| {
             let (_, certificate) = pair(&folder.path).read()?;
             let expiry = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(certificate.not_after.unsigned_abs());

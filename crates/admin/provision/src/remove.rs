@@ -8,12 +8,14 @@ use tls::{Holder, HolderKind};
 use crate::admin::{Admin, ROOT_USER};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::host::check_name;
+use crate::port::Port;
 use crate::running::{Running, unless, when_healthy};
 use crate::{folders, issue, update};
 
 /// Revokes all certificates of an application, and deletes its user. Its role goes too, unless another user has it.
 pub async fn remove_client(admin: &Admin, user: &str, warn: Warn<'_>) -> Result<()> {
     check_name(user)?;
+    admin.check_client_keys("remove-client")?;
     if user == ROOT_USER {
         return Err(Error::Argument(
             "root cannot be removed; `etcdutl cluster rotate` ends its certificates".to_owned(),
@@ -69,7 +71,7 @@ pub async fn remove_member(admin: &Admin, name: &str, warn: Warn<'_>) -> Result<
             // The member stops before it can answer.
             let others = Vec::from_iter(admin.endpoints()?.into_iter().filter(|url| !member.client_urls.contains(url)));
             running.members.retain(|it| it.id != member.id);
-            let others = if others.is_empty() { update::all_client_urls(&running.members) } else { others };
+            let others = if others.is_empty() { update::all_client_urls(admin, &running.members) } else { others };
             running.client = running.client.to(others)?;
             let removed = when_healthy(async || running.client.member_remove(member.id).await).await;
             running.members = removed.map_err(Error::NotRemoved)?.members;
@@ -84,7 +86,7 @@ pub async fn remove_member(admin: &Admin, name: &str, warn: Warn<'_>) -> Result<
         return Err(Error::Argument(format!("there is no host {name}; `etcdctl member list` has the names")));
     }
     warn_of_gaps(admin, &running, warn)?;
-    update::follow_members(&folders::all(admin, Some(&running), &drop)?, &running.members, warn)?;
+    update::follow_members(admin, &folders::all(admin, Some(&running), &drop)?, &running.members, warn)?;
     Ok(running.members.len())
 }
 
@@ -112,6 +114,10 @@ pub(crate) fn warn_of_gaps(admin: &Admin, running: &Running, warn: Warn<'_>) -> 
 
     let down = running.members.iter().filter(|it| !it.name.is_empty() && running.is_down(it));
     down.map(|member| Warning::NotReached(member.name.clone())).for_each(warn);
+    if admin.adoption.is_some() && !admin.has_rotated() && Port::BOTH.into_iter().any(|port| admin.is_secure(port)) {
+        warn(Warning::FirstCertificates);
+    }
+
     let shares = running.survey.iter().filter_map(inspect::identities_of).any(|it| it.has_shared_keys);
     if shares || admin.trusts_shared_keys()? {
         warn(Warning::SharedKeys);

@@ -11,6 +11,7 @@ use tls::{HolderKind, Issuer, LEDGER_FILE, Ledger};
 use crate::admin::{
     Admin, authority_name, endpoints, has_plain_certificate, issuer_file, set_endpoints, write_authority,
 };
+use crate::adoption::Adoption;
 use crate::choices::Choices;
 use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
@@ -21,7 +22,7 @@ use crate::issue::{self, Names};
 use crate::port::Port;
 use crate::replaced::{Recovery, Replaced};
 use crate::settings::Settings;
-use crate::shared::{BASE_FILE, Shared, VARIABLES_FILE};
+use crate::shared::{BASE_FILE, OWN_DIRECTORY, Shared, VARIABLES_FILE};
 use crate::{rehearsal, texts};
 
 /// The beginning of 2026, from which [`first_revision`] counts.
@@ -106,7 +107,7 @@ impl<'a> Layout<'a> {
             _ => Host::parse_all(hosts)?,
         };
         let layout = Layout {
-            hosts,
+            hosts: hosts.iter().map(|host| admin.map_or_else(|| host.clone(), |admin| admin.place(host))).collect(),
             is_rehearsal: false,
             recovery: None,
             variables: None,
@@ -115,6 +116,12 @@ impl<'a> Layout<'a> {
             folders,
             output,
         };
+        if let Some(admin) = admin
+            && !layout.hosts.iter().all(|host| layout.is_unmoved(host))
+        {
+            admin.check_keys("a new host")?;
+        }
+
         for (path, text) in layout.hosts.iter().filter_map(|host| layout.former(host)) {
             if text.get("data-dir") != Some("data") || text.get("wal-dir").is_some() {
                 warn(Warning::DataMoved(path.to_owned()));
@@ -140,6 +147,12 @@ impl<'a> Layout<'a> {
         own.or_else(|| configurations(&self.folders).min_by_key(|(_, text)| is_removed(text)))
     }
 
+    /// Whether an old folder has this member at the same address.
+    fn is_unmoved(&self, host: &Host) -> bool {
+        let own = self.own(host).and_then(|folder| folder.settings.as_ref());
+        own.is_some_and(|text| client_urls(text).any(|url| url == host.client_url()))
+    }
+
     fn settings(&self) -> Option<Settings> {
         self.former(&self.hosts[0]).map(|(_, text)| text.clone()).or_else(|| self.admin?.common().ok())
     }
@@ -148,6 +161,14 @@ impl<'a> Layout<'a> {
     pub fn check_addresses(&self, recorded: &[String]) -> Result<()> {
         if !self.is_rehearsal {
             return Ok(());
+        }
+
+        if self.admin.is_some_and(|admin| admin.adoption.is_some()) {
+            return Err(Error::Argument(
+                "the settings of an adopted cluster name files on its hosts. For a rehearsal, omit --admin and unset \
+                 ETCDUTL_ADMIN"
+                    .to_owned(),
+            ));
         }
 
         let mut urls = recorded.to_vec();
@@ -293,7 +314,7 @@ impl<'a> Layout<'a> {
                 // With the state `existing`, a folder that has lost its data cannot begin an empty cluster.
                 let settings = texts::joining(restored(text.clone(), backup)?, &initial_cluster)?;
                 admin.record(|ledger| ledger.merge(&Ledger::of_roles(&data.roles)))?;
-                issue::write_member(&admin, &folder, host, &settings, &self.added_names(host), warn)?;
+                issue::write_member(&admin, &folder, &host.name, &settings, &self.added_names(host), warn)?;
                 if let Some((old, text)) = self.former(host) {
                     copy_files(old, &folder, &|name| name != "etcd.yaml" && !name.contains(".log"))?;
                     let [from, to] =
@@ -335,10 +356,20 @@ impl<'a> Layout<'a> {
             })?;
         }
         files::write(&path.join("common.yaml"), restored(old.common()?, backup)?.text(), PUBLIC)?;
+        if let Some(adoption) = &old.adoption {
+            Adoption { hosts: Default::default(), ..adoption.clone() }.write(&path)?;
+            old.login(&old.path)?.copy_to(&path)?;
+        }
+
         let mut admin = Admin::open(&path)?;
         admin.is_plain =
             old.is_plain || self.folders.iter().any(|it| !it.is_client() && has_plain_certificate(&it.path));
-        issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None)?;
+        if admin.issues(Port::Client) {
+            issue::write_client(&admin, &admin.path, &issue::operator(), &urls, None)?;
+        } else {
+            set_endpoints(&admin.path, &urls)?;
+            issue::write_operator_env(&admin)?;
+        }
         admin.record(|ledger| self.add_revocations(ledger))?;
         // The old hosts must not reach the new peer ports. With shared keys, a rotation is needed for that.
         if !keeps_peers {
@@ -358,6 +389,12 @@ impl<'a> Layout<'a> {
             // The hosts of a rehearsal have no use for the keys of the archive.
             let is_wanted = |name: &str| name == "ssh" || (name == VARIABLES_FILE && !self.is_rehearsal);
             copy_files(&old.path, &admin.path, &is_wanted)?;
+
+            // They may name the archive, or an address of the original.
+            let own = old.path.join(OWN_DIRECTORY);
+            if own.exists() && !self.is_rehearsal {
+                copy_files(&own, &admin.path.join(OWN_DIRECTORY), &|_| true)?;
+            }
         }
         self.variables.iter().try_for_each(|text| files::write(&admin.path.join(VARIABLES_FILE), text, SECRET))
     }
@@ -415,10 +452,8 @@ impl<'a> Layout<'a> {
         if client_urls(old).any(|url| url == host.client_url()) {
             return Ok(named);
         }
-        let address = client_urls(old)
-            .next()
-            .and_then(|url| Some(url.strip_prefix("https:")?.rsplit_once(':')?.0))
-            .unwrap_or("//?");
+        let address =
+            client_urls(old).next().and_then(|url| Some(url.split_once(':')?.1.rsplit_once(':')?.0)).unwrap_or("//?");
         let moved = |url: &str| url.replace(&format!("{address}:"), &format!("//{}:", host.listening().address));
         let text = named.set("listen-metrics-urls", old.get("listen-metrics-urls").map(moved).as_deref())?;
         texts::URL_SETTINGS.into_iter().try_fold(text, |text, name| text.set(name, new.get(name)))
@@ -486,7 +521,7 @@ fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
     let host = |url: &String| {
         let text = configurations(folders).map(|(_, text)| text).find(|text| client_urls(text).any(|it| it == url));
         let name = text.and_then(|text| text.get("name"));
-        name.map(|name| format!("{name}={}", url.trim_start_matches("https://"))).ok_or_else(|| {
+        name.map(|name| format!("{name}={}", url.split_once("://").map_or(&**url, |(_, place)| place))).ok_or_else(|| {
             Error::Argument(format!(
                 "no folder beside {} is that of the member at {url}; give all members, such as m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3",
                 admin.path.display()

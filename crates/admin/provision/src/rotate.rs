@@ -77,6 +77,11 @@ pub async fn rotate(
     checks: Checks,
     warn: Warn<'_>,
 ) -> Result<(Rotation, Renewed)> {
+    admin.check_client_keys("a rotation")?;
+    if !admin.is_secure(Port::Peer) {
+        return Err(Error::NotRotated("a rotation needs TLS at the peer port, which this cluster lacks".to_owned()));
+    }
+
     let given = authority.map(read_authority).transpose()?;
     let has_begun = is_rotating(admin, Port::Peer)?;
     let is_in_progress = is_rotating(admin, Port::Client)?;
@@ -316,8 +321,8 @@ async fn check_member(
     trusted: &Path,
 ) -> std::result::Result<Vec<MemberSurvey>, String> {
     let problem = |reason: &dyn std::fmt::Display| format!("{} ({reason})", member.name);
-    let client =
-        running::client(admin, update::client_urls(member), trusted.to_owned()).map_err(|error| problem(&error))?;
+    let client = running::client(admin, update::client_urls(admin, member), trusted.to_owned())
+        .map_err(|error| problem(&error))?;
 
     let is_peer_new = admin.issuer(Port::Peer).is_ok_and(|it| it.has_predecessor());
 

@@ -1,23 +1,21 @@
 //! Asks the running cluster, and keeps its revocations and those of the admin folder alike.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::select_ok;
 use proto::etcdserverpb::{Member, MemberListRequest};
 use proto::quoratepb::{Identities, MemberSurvey, SurveyRequest};
-use quorate_client::{Client, Code, Config, ErrorKind, Tls, Trouble};
+use quorate_client::{Client, Code, ErrorKind, Trouble};
 use tls::verify::Refusal;
-use tls::{HandshakeError, Holder, HolderKind, Ledger, Pair};
+use tls::{HandshakeError, Holder, HolderKind, Ledger};
 
-use crate::admin::{Admin, pair, trusted_file};
+use crate::admin::Admin;
 use crate::error::{Error, Result, Warn, Warning, troubles};
 use crate::issue;
-use crate::port::Port;
+use crate::login::{Login, TIMEOUT};
 
-/// The time limit of each request.
-const TIMEOUT: Duration = Duration::from_secs(5);
-/// The same for a command that also works without the cluster.
+/// The time limit of each request in a command that also works without the cluster.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A cluster refuses a change for five seconds after one of its members has connected, and a new member for a second
 /// after one with the same URL was added.
@@ -171,23 +169,10 @@ pub async fn survey(client: &Client, request: SurveyRequest) -> quorate_client::
 
 /// A client as root that trusts the `authorities` in a file.
 pub fn client(admin: &Admin, endpoints: Vec<String>, authorities: PathBuf) -> Result<Client> {
-    let Pair { certificate, key } = pair(&admin.path);
-    let tls = Tls::default().with_authorities(authorities).with_pair(certificate, key);
-    Client::new(Config::to(endpoints).with_tls(tls).with_timeout(TIMEOUT)).map_err(Error::Connection)
+    Login { authorities: Some(authorities), ..admin.login(&admin.path)? }.client(endpoints, None)
 }
 
 impl Admin {
-    /// A client with the certificate in `folder`. It connects to this socket, and must reach the member on `host`.
-    pub fn client_through(&self, folder: &Path, socket: &Path, host: &str) -> Result<Client> {
-        let Pair { certificate, key } = pair(folder);
-        let mut tls =
-            Tls::default().with_authorities(trusted_file(&self.path, Port::Client)).with_pair(certificate, key);
-        tls.server_name = Some(host.to_owned());
-
-        let config = Config::to([format!("unixs://{}", socket.display())]).with_tls(tls).with_timeout(TIMEOUT);
-        Client::new(config).map_err(Error::Connection)
-    }
-
     /// Renews the operator's certificate if that is due.
     pub fn renew_own_certificate(&self) -> Result<()> {
         issue::renew_operator(self)
@@ -201,7 +186,7 @@ pub fn reason(error: &quorate_client::Error) -> String {
 
 fn root_client(admin: &Admin) -> Result<Client> {
     issue::renew_operator(admin)?;
-    client(admin, admin.endpoints()?, trusted_file(&admin.path, Port::Client))
+    admin.login(&admin.path)?.client(admin.endpoints()?, None)
 }
 
 /// Whether no trusted authority has signed the certificate of the endpoint.

@@ -1,4 +1,5 @@
-//! Passes the settings of `admin/common.yaml` and the variables of `admin/archive.env` on to the folders of members.
+//! Passes the settings of `admin/common.yaml` and `admin/members`, and the variables of `admin/archive.env`, on to the
+//! folders of members. It never writes those.
 //!
 //! A member's folder is complete by itself, so it has copies. It also has the common settings as it last got them,
 //! which tells a value of its own from one that is out of date.
@@ -16,6 +17,8 @@ use crate::variables::variables;
 
 /// The file of the admin folder with the variables of all members.
 pub const VARIABLES_FILE: &str = "archive.env";
+/// The directory of the admin folder in which `NAME.yaml` has the settings of one member.
+pub(crate) const OWN_DIRECTORY: &str = "members";
 /// The file of a member's folder with the common settings that it has got.
 pub(crate) const BASE_FILE: &str = ".common.yaml";
 /// These lines enclose the copy of [`VARIABLES_FILE`] in `etcd.default`.
@@ -25,6 +28,8 @@ const MARKERS: [&str; 2] = ["# From admin/archive.env. Change them there.\n", "#
 pub struct Shared {
     settings: Settings,
     variables: String,
+    /// See [`OWN_DIRECTORY`].
+    members: PathBuf,
 }
 
 impl Shared {
@@ -45,7 +50,7 @@ impl Shared {
             let reason = "a quote is not closed, or the last line ends with a backslash; correct that".to_owned();
             return Err(Error::Yaml { path: file, reason });
         }
-        Ok(Shared { settings: admin.common()?, variables: text })
+        Ok(Shared { settings: admin.common()?, variables: text, members: admin.path.join(OWN_DIRECTORY) })
     }
 
     /// The common variables.
@@ -56,17 +61,27 @@ impl Shared {
     /// The settings of the member in `folder`, with the changes of the common ones since it last got them.
     pub fn settings_of(&self, folder: &Path, mut own: Settings, warn: Warn<'_>) -> Result<Settings> {
         let base = self.base(folder)?;
-        for name in self.settings.differences(&base) {
-            if own.value(&name) == self.settings.value(&name) {
+        let chosen = self.chosen(folder)?;
+        let wanted = overlaid(self.settings.clone(), &chosen)?;
+        own = overlaid(own, &chosen)?;
+
+        for name in wanted.differences(&base) {
+            if own.value(&name) == wanted.value(&name) {
                 continue;
             }
             if own.value(&name) == base.value(&name) {
-                own = own.copy(&name, &self.settings)?;
+                own = own.copy(&name, &wanted)?;
             } else {
                 warn(Warning::OwnValue(folder.to_owned(), name));
             }
         }
         Ok(own)
+    }
+
+    /// The settings that the operator has chosen only for the member in `folder`.
+    fn chosen(&self, folder: &Path) -> Result<Settings> {
+        let file = self.members.join(folder.file_name().unwrap_or_default()).with_added_extension("yaml");
+        if file.exists() { Settings::read(&file) } else { Settings::parse(&file, String::new()) }
     }
 
     /// The common settings that a folder has got. Older folders have no record of them, and began with the defaults.
@@ -98,13 +113,13 @@ impl Shared {
 
     /// Records that the `etcd.yaml` in `folder` has the common settings of now.
     pub fn record(&self, folder: &Path) -> Result<()> {
-        write_changed(folder.join(BASE_FILE), self.settings.text(), PUBLIC)
+        write_changed(folder.join(BASE_FILE), overlaid(self.settings.clone(), &self.chosen(folder)?)?.text(), PUBLIC)
     }
 
     /// Completes a folder whose `etcd.yaml` was just written from the common settings.
     pub(crate) fn begin(&self, folder: &Path) -> Result<()> {
-        self.update_variables(folder)?;
-        self.record(folder)
+        write_changed(folder.join(BASE_FILE), self.settings.text(), PUBLIC)?;
+        self.update(folder, &drop).map(drop)
     }
 
     /// Brings the files of a member up to date, and returns its settings.
@@ -112,7 +127,8 @@ impl Shared {
         let file = folder.join("etcd.yaml");
         let settings = self.settings_of(folder, Settings::read(&file)?, warn)?;
         write_changed(file, settings.text(), PUBLIC)?;
-        self.begin(folder).map(|()| settings)
+        self.update_variables(folder)?;
+        self.record(folder).map(|()| settings)
     }
 
     pub(crate) fn update_variables(&self, folder: &Path) -> Result<()> {
@@ -124,6 +140,13 @@ impl Shared {
         let text = self.variables_of(&files::read(&file)?);
         write_changed(file, &text, SECRET)
     }
+}
+
+fn overlaid(mut settings: Settings, chosen: &Settings) -> Result<Settings> {
+    for name in chosen.differences(&settings).iter().filter(|name| chosen.value(name).is_some()) {
+        settings = settings.copy(name, chosen)?;
+    }
+    Ok(settings)
 }
 
 fn write_changed(file: PathBuf, text: &str, mode: u32) -> Result<()> {
@@ -157,16 +180,35 @@ mod tests {
         Settings::parse(Path::new("etcd.yaml"), text.to_owned()).unwrap()
     }
 
+    fn shared(common: &str, variables: &str) -> Shared {
+        Shared { settings: settings(common), variables: variables.to_owned(), members: "/absent".into() }
+    }
+
+    #[test]
+    fn a_setting_for_one_member_overrides_the_others_until_it_is_removed() {
+        let root = tempfile::tempdir().unwrap();
+        let shared = Shared { members: root.path().to_owned(), ..shared("a: 1\n", "") };
+        let folder = root.path().join("m1");
+        files::create_directory(&folder).unwrap();
+        files::write(&folder.join("etcd.yaml"), "a: 1\nb: 1\n", PUBLIC).unwrap();
+        shared.begin(&folder).unwrap();
+
+        for (chosen, expected) in [("a: 2\nb: 2\nc: 2\n", "a: 2\nb: 2\nc: 2\n"), ("b: 3\n", "a: 1\nb: 3\n")] {
+            files::write(&root.path().join("m1.yaml"), chosen, PUBLIC).unwrap();
+            assert_eq!(shared.update(&folder, &|warning| panic!("{warning}")).unwrap().text(), expected);
+        }
+    }
+
     /// The member's settings and the number of warnings, in a folder that has got `base`.
     fn merged(base: Option<&str>, common: &str, own: &str) -> (String, usize) {
         let folder = tempfile::tempdir().unwrap();
         if let Some(base) = base {
-            Shared { settings: settings(base), variables: String::new() }.record(folder.path()).unwrap();
+            shared(base, "").record(folder.path()).unwrap();
         }
 
         let warnings = RefCell::new(Vec::new());
-        let shared = Shared { settings: settings(common), variables: String::new() };
-        let new = shared.settings_of(folder.path(), settings(own), &|it| warnings.borrow_mut().push(it)).unwrap();
+        let new =
+            shared(common, "").settings_of(folder.path(), settings(own), &|it| warnings.borrow_mut().push(it)).unwrap();
         (new.text().to_owned(), warnings.into_inner().len())
     }
 
@@ -197,7 +239,7 @@ mod tests {
 
     #[test]
     fn the_copy_of_the_variables_is_replaced_and_a_change_of_it_can_be_kept() {
-        let with = |variables: &str| Shared { settings: settings(""), variables: variables.to_owned() };
+        let with = |variables: &str| shared("", variables);
         let first = with("A=1\nB=1\n").variables_of("OWN=1\n");
 
         assert_eq!(with("A=2\n").variables_of(&first), with("A=2\n").variables_of("OWN=1\n"));

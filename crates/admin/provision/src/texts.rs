@@ -7,13 +7,17 @@ use serde_json::Value;
 use syntax::hex;
 
 use crate::admin::LIFETIME_DEFAULT;
+use crate::adoption::Values;
 use crate::choices::Choices;
 use crate::error::{Error, Result};
 use crate::host::Host;
+use crate::login::Login;
 use crate::settings::Settings;
 
 /// The package's unit can write only here.
 pub const STATE_DIRECTORY: &str = "/var/lib/etcd";
+/// Where the members of an adopted cluster have their folders, because [`STATE_DIRECTORY`] is often their data directory.
+pub const ADOPTED_DIRECTORY: &str = "/var/lib/etcd-members";
 /// The settings that follow from the address of a host.
 pub const URL_SETTINGS: [&str; 4] =
     ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"];
@@ -110,16 +114,16 @@ initial-cluster-state: {state}
     let unusable = || Error::Argument("admin/common.yaml must have one unindented setting on each line".to_owned());
     Settings::parse(Path::new("etcd.yaml"), text)
         .ok()
-        .filter(|it| it.has("peer-transport-security"))
+        .filter(|it| it.has("peer-transport-security") || it.has("initial-cluster-token"))
         .ok_or_else(unusable)
 }
 
 /// `etcd.default`
-pub fn unit_settings(name: &str) -> String {
+pub fn unit_settings(directory: &str, name: &str) -> String {
     format!(
         "\
-# This is /etc/default/etcd on the host, which has the folder at {STATE_DIRECTORY}/{name}.
-ETCD_CONFIG_FILE={STATE_DIRECTORY}/{name}/etcd.yaml
+# This is /etc/default/etcd on the host, which has the folder at {directory}/{name}.
+ETCD_CONFIG_FILE={directory}/{name}/etcd.yaml
 # These clear the defaults of the unit, which the file replaces.
 ETCD_NAME=
 ETCD_DATA_DIR=
@@ -138,6 +142,17 @@ ETCD_DATA_DIR=
     )
 }
 
+/// These settings as YAML. A value in JSON is valid there too.
+pub fn yaml(values: &Values) -> String {
+    let entry = |(name, value): (&String, &Value)| match value {
+        Value::Object(section) => {
+            format!("{name}:\n{}", yaml(section).lines().map(|line| format!("  {line}\n")).collect::<String>())
+        }
+        _ => format!("{name}: {value}\n"),
+    };
+    values.iter().map(entry).collect()
+}
+
 /// The value of `initial-cluster`. A member that has not started has its id in place of a name.
 pub fn initial_cluster(members: &[Member]) -> String {
     let entries = members.iter().flat_map(|member| {
@@ -154,17 +169,38 @@ pub fn joining(settings: Settings, initial_cluster: &str) -> Result<Settings> {
     settings.set("initial-cluster", Some(initial_cluster))?.set("initial-cluster-state", Some("existing"))
 }
 
-/// Who uses a folder with a client certificate.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum User {
-    Operator,
+/// Who uses a folder with credentials.
+#[derive(Clone, Copy)]
+pub enum User<'a> {
+    /// That of an adopted cluster may lack parts of this.
+    Operator(&'a Login),
     Application,
 }
 
 /// `env`. It finds its own folder by searching for `id`, so that the folder can be moved.
-pub fn env(user: &str, id: u64, kind: User) -> String {
+pub fn env(user: &str, id: u64, kind: User<'_>) -> String {
     let marker = format!("folder-{id:016x}");
-    let admin = if kind == User::Operator { "\n    export ETCDUTL_ADMIN=\"$etcd_folder\"" } else { "" };
+    let (has_authorities, has_pair) = match kind {
+        User::Operator(login) => (login.authorities.is_some(), login.pair.is_some()),
+        User::Application => (true, true),
+    };
+
+    let mut lines = String::new();
+    for (name, file, exists) in
+        [("CACERT", "ca", has_authorities), ("CERT", "cert", has_pair), ("KEY", "key", has_pair)]
+    {
+        lines += &match exists {
+            true => format!("\n    export ETCDCTL_{name}=\"$etcd_folder/{file}.pem\""),
+            false => format!("\n    unset ETCDCTL_{name}"),
+        };
+    }
+    if let User::Operator(login) = kind {
+        lines += "\n    export ETCDUTL_ADMIN=\"$etcd_folder\"";
+        if login.user.is_some() {
+            lines += "\n    export ETCDCTL_USER=\"$(cat \"$etcd_folder/user\")\"\n    unset ETCDCTL_PASSWORD";
+        }
+    }
+
     format!(
         r#"# Sets up etcdctl for the user {user}. Load it into a shell with: . ./env
 
@@ -178,10 +214,7 @@ for etcd_file in "${{BASH_SOURCE:-$0}}" /proc/$etcd_pid/fd/12 /proc/$etcd_pid/fd
     fi
 done
 if [ -n "$etcd_folder" ]; then
-    export ETCDCTL_ENDPOINTS="$(tr -d '[:space:]' <"$etcd_folder/endpoints")"
-    export ETCDCTL_CACERT="$etcd_folder/ca.pem"
-    export ETCDCTL_CERT="$etcd_folder/cert.pem"
-    export ETCDCTL_KEY="$etcd_folder/key.pem"{admin}
+    export ETCDCTL_ENDPOINTS="$(tr -d '[:space:]' <"$etcd_folder/endpoints")"{lines}
     unset etcd_file etcd_folder etcd_pid
 else
     echo "env: this shell cannot find the file's folder; change to it, and run: . ./env" >&2

@@ -10,7 +10,9 @@ use crate::admin::{Admin, endpoints, has_plain_certificate, set_endpoints};
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC};
 use crate::folders::{self, Folder};
+use crate::port::Port;
 use crate::running::Running;
+use crate::settings::Settings;
 use crate::shared::Shared;
 use crate::{host, issue, texts};
 
@@ -25,6 +27,8 @@ pub struct Changes {
     pub is_for_etcd: bool,
     /// Whether all hosts change to plain certificates.
     pub makes_plain: bool,
+    /// The files with the keys of an adopted cluster's authorities.
+    pub keys: Vec<PathBuf>,
 }
 
 /// The folders that were brought up to date.
@@ -67,6 +71,12 @@ pub async fn renew(admin: &mut Admin, paths: &[PathBuf], changes: &Changes, warn
         admin.choose_plain_certificates();
     }
 
+    if changes.keys.is_empty() {
+        admin.check_keys("a renewal")?;
+    } else if !paths.is_empty() {
+        return Err(Error::Argument("--ca-key applies to all hosts; give no folder".to_owned()));
+    }
+
     let names = changes.names.iter().map(|name| host::certificate_name(name)).collect::<Result<Vec<_>>>()?;
     let running = Running::if_reachable(admin).await?;
     let mut folders = match paths {
@@ -81,6 +91,10 @@ pub async fn renew(admin: &mut Admin, paths: &[PathBuf], changes: &Changes, warn
     folders.retain(|folder| !changes.makes_plain || !folder.is_client());
     folders.iter_mut().for_each(|folder| folder.names.extend(names.clone()));
 
+    if !changes.keys.is_empty() {
+        admin.take_keys(&changes.keys)?;
+        issue::write_operator_env(admin)?;
+    }
     for folder in folders.iter_mut().filter(|folder| folder.settings.is_some()) {
         folder.settings = Some(Shared::read(admin)?.update(&folder.path, warn)?);
     }
@@ -96,7 +110,7 @@ pub fn renew_folders(
     warn: Warn<'_>,
 ) -> Result<Renewed> {
     if let Some(running) = running {
-        follow_members(&folders, &running.members, warn)?;
+        follow_members(admin, &folders, &running.members, warn)?;
     }
     if running.is_none_or(|it| it.users.is_none()) && folders.iter().any(|it| it.path != admin.path) {
         warn(Warning::RemovalsUnknown);
@@ -105,7 +119,7 @@ pub fn renew_folders(
     // The admin folder may be an older copy than those of the hosts.
     admin.is_plain |= folders.iter().any(|it| !it.is_client() && has_plain_certificate(&it.path));
     let mut renewed = Renewed { folders: Vec::new(), is_plain: admin.is_plain, has_current_members: running.is_some() };
-    for folder in folders {
+    for folder in folders.into_iter().filter(|folder| !folder.is_client() || admin.issues(Port::Client)) {
         let renewal = if folder.is_client() {
             let issued = issue::renew_client(admin, &folder.path, &folder.holder, changes.lifetime)?;
             Renewal::Certificate { user: folder.holder.name, expiry: issued.not_after }
@@ -124,10 +138,15 @@ pub fn renew_folders(
 
 fn renew_host(
     admin: &Admin,
-    Folder { path, holder, names, .. }: &Folder,
+    Folder { path, holder, names, settings }: &Folder,
     changes: &Changes,
 ) -> Result<Option<SystemTime>> {
     let expiry = issue::renew_host(admin, path, holder, names, changes.lifetime)?;
+    if admin.adoption.is_some() && settings.is_some() {
+        let file = path.join("etcd.yaml");
+        files::write(&file, admin.with_certificates(Settings::read(&file)?)?.text(), PUBLIC)?;
+    }
+
     if changes.is_for_etcd {
         issue::write_for_etcd(admin, path, holder, names, changes.lifetime).map(Some)
     } else {
@@ -137,8 +156,8 @@ fn renew_host(
 
 /// Writes the member list into the folders of clients, and of members that have started. If a member's folder is
 /// installed again after a lost disk, it then joins, and cannot begin an empty cluster.
-pub fn follow_members(folders: &[Folder], members: &[Member], warn: Warn<'_>) -> Result<()> {
-    let current = all_client_urls(members);
+pub fn follow_members(admin: &Admin, folders: &[Folder], members: &[Member], warn: Warn<'_>) -> Result<()> {
+    let current = all_client_urls(admin, members);
     for Folder { path, .. } in folders.iter().filter(|folder| folder.is_client()) {
         follow_endpoints(path, &current, warn)?;
     }
@@ -163,23 +182,25 @@ fn follow_endpoints(folder: &Path, new: &[String], warn: Warn<'_>) -> Result<()>
     Ok(())
 }
 
-pub fn all_client_urls(members: &[Member]) -> Vec<String> {
-    let mut urls: Vec<String> = members.iter().flat_map(client_urls).collect();
+pub fn all_client_urls(admin: &Admin, members: &[Member]) -> Vec<String> {
+    let mut urls: Vec<String> = members.iter().flat_map(|member| client_urls(admin, member)).collect();
     urls.sort();
     urls
 }
 
-/// A member that has not started has only its peer URL. Its client port is the one before. A URL without TLS
-/// is omitted, because a client would send its password there.
-pub fn client_urls(member: &Member) -> Vec<String> {
+/// A member that has not started has only its peer URL. Its client port is the one before. Where the cluster has TLS,
+/// a URL without it is omitted, because a client would send its password there.
+pub fn client_urls(admin: &Admin, member: &Member) -> Vec<String> {
+    let is_secure = admin.is_secure(Port::Client);
     let before = |url: &String| {
         let port = Url::parse(url).ok()?.port().parse::<u16>().ok()?.checked_sub(1)?;
-        Some(format!("{}:{port}", url.rsplit_once(':')?.0))
+        let host = url.split_once(':')?.1.rsplit_once(':')?.0;
+        Some(format!("{}:{host}:{port}", if is_secure { "https" } else { "http" }))
     };
-    match member.client_urls.is_empty() {
-        true => member.peer_urls.iter().filter_map(before).collect(),
-        false => {
-            member.client_urls.iter().filter(|url| Url::parse(url).is_ok_and(|it| it.is_secure())).cloned().collect()
-        }
+
+    if member.client_urls.is_empty() {
+        return member.peer_urls.iter().filter_map(before).collect();
     }
+    let is_usable = |url: &&String| Url::parse(url).is_ok_and(|it| it.is_secure() == is_secure);
+    member.client_urls.iter().filter(is_usable).cloned().collect()
 }

@@ -8,10 +8,12 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
-use provision::ClientFolder;
+use provision::{ClientFolder, Login};
 use quorate_client::{Client, Code};
+use syntax::Url;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
 
@@ -80,7 +82,7 @@ impl Rollout<'_> {
 
     /// `folder` is that of an application, or else the operator's. `None` without an admin folder,
     /// or if the program on the host cannot relay.
-    fn as_client<T>(
+    pub(crate) fn as_client<T>(
         &mut self,
         number: usize,
         folder: Option<&Path>,
@@ -93,22 +95,38 @@ impl Rollout<'_> {
         }
         let link = self.links[number].as_mut()?;
 
-        let session = async {
-            let directory = tempfile::tempdir()?;
-            let socket = directory.path().join("member");
-            let listener = UnixListener::bind(&socket)?;
-            let client = admin
-                .client_through(folder.unwrap_or(admin.path()), &socket, &host.address)
-                .map_err(io::Error::other)?;
-
-            tokio::select! {
-                result = work(client) => result.map_err(|error| io::Error::other(provision::reason(&error))),
-                error = relay(&listener, link) => Err(error),
-            }
-        };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        Some(runtime.and_then(|runtime| runtime.block_on(session)).map_err(|error| error.to_string()))
+        let settings = crate::files::settings(&host.wanted()?.files)?;
+        let urls = settings.get("advertise-client-urls").unwrap_or_default();
+        let login = admin.login(folder.unwrap_or(admin.path())).map_err(|error| error.to_string());
+        Some(login.and_then(|login| through(link, &login, urls, work)))
     }
+}
+
+/// Does work as a client of the member behind a link, which advertises these URLs.
+pub(crate) fn through<T>(
+    link: &mut Link,
+    login: &Login,
+    urls: &str,
+    work: impl AsyncFnOnce(Client) -> quorate_client::Result<T>,
+) -> Result<T, String> {
+    // The host prefers a port with TLS too.
+    let urls = urls.split(',').flat_map(|url| Url::parse(url.trim())).filter(|url| !url.is_unix());
+    let url = urls.min_by_key(|url| !url.is_secure()).ok_or("it advertises no TCP port for clients")?;
+
+    let session = async {
+        let directory = tempfile::tempdir()?;
+        let socket = directory.path().join("member");
+        let listener = UnixListener::bind(&socket)?;
+        let endpoint = format!("{}://{}", if url.is_secure() { "unixs" } else { "unix" }, socket.display());
+        let client = login.client(vec![endpoint], Some(url.host())).map_err(io::Error::other)?;
+
+        tokio::select! {
+            result = work(client) => result.map_err(|error| io::Error::other(provision::reason(&error))),
+            error = relay(&listener, link) => Err(error),
+        }
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.and_then(|runtime| runtime.block_on(session)).map_err(|error| error.to_string())
 }
 
 /// Passes one connection after the other through the link. Returns only if that fails.
@@ -129,8 +147,9 @@ async fn relay_one(listener: &UnixListener, link: &mut Link) -> io::Result<()> {
             return Ok(());
         }
 
-        let (answer, is_open): (Vec<u8>, bool) =
-            link.call(&Request::Relay { is_first, bytes }).map_err(io::Error::other)?;
+        let request = Request::Relay { is_first, bytes: BASE64_STANDARD.encode(bytes) };
+        let (answer, is_open): (String, bool) = link.call(&request).map_err(io::Error::other)?;
+        let answer = BASE64_STANDARD.decode(answer).map_err(io::Error::other)?;
         is_first = false;
         if stream.write_all(&answer).await.is_err() || !is_open {
             return Ok(());

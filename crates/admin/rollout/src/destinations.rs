@@ -1,6 +1,6 @@
 //! `admin/ssh`: the destinations for `ssh` that differ from the addresses of the members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use provision::{Admin, MemberFolder, address_in};
@@ -19,7 +19,33 @@ fn file(admin: &Admin) -> PathBuf {
     admin.path().join("ssh")
 }
 
+/// The user's configuration may pass a destination on to a shell, as in a ProxyCommand.
+fn is_plain(text: &str) -> bool {
+    text.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '_')
+        && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "@._-:/[]".contains(letter))
+}
+
 impl Destinations {
+    /// Fails unless this is one destination.
+    pub fn check(text: &str) -> Result<()> {
+        if is_plain(text) && !text.ends_with('@') {
+            return Ok(());
+        }
+        Err(Error::Argument(format!("{text:?} is no destination of ssh, such as 10.0.0.1 or deploy@db1")))
+    }
+
+    /// From pairs of an address and its destination. A user whom all have also applies to later hosts.
+    pub fn of_hosts(hosts: impl Iterator<Item = (String, String)>) -> Destinations {
+        let mut by_address: BTreeMap<String, String> = hosts.collect();
+        let user_of =
+            |text: &str| text.find('@').filter(|at| !text[..*at].contains('/')).map(|at| text[..=at].to_owned());
+        let users = BTreeSet::from_iter(by_address.values().map(|text| user_of(text)));
+
+        let user = if users.len() == 1 { users.into_iter().flatten().collect() } else { String::new() };
+        by_address.retain(|address, destination| *destination != format!("{user}{address}"));
+        Destinations { user, by_address }
+    }
+
     /// The recorded entries, and then the `given` ones. These may have a name among `hosts` in place of its address.
     pub fn read(admin: &Admin, given: &[String], hosts: &[(&str, &str)]) -> Result<Destinations> {
         let path = file(admin);
@@ -48,12 +74,6 @@ impl Destinations {
         entry: &str,
         address: &dyn Fn(&str) -> std::result::Result<String, String>,
     ) -> std::result::Result<(), String> {
-        // The user's configuration may pass a destination on to a shell, as in a ProxyCommand.
-        let is_plain = |text: &str| {
-            text.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '_')
-                && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "@._-:/[]".contains(letter))
-        };
-
         match entry.split_once('=').map(|(host, destination)| (host.trim(), destination.trim())) {
             Some((host, destination)) if is_plain(destination) && !destination.ends_with('@') => {
                 self.by_address.insert(address(host)?, destination.to_owned());

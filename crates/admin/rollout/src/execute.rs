@@ -10,9 +10,9 @@ use provision::{ClientFolder, Position};
 use crate::error::{Error, Result, failed};
 use crate::gather::{POLL, Rollout};
 use crate::health::Health;
-use crate::plan::{Change, Plan};
+use crate::plan::{Change, Plan, Switch};
 use crate::situation::{Host, Presence, Role, Wanted};
-use crate::wire::{Installation, Installed, Request, UnitState, UnitStatus};
+use crate::wire::{Former, Installation, Installed, Request, UnitState, UnitStatus};
 use crate::{Report, files, wanted};
 
 /// A member must be healthy for this long, so that clients have connected to it again before the next one stops.
@@ -46,11 +46,14 @@ impl Rollout<'_> {
         let mut run = Run { rollout: self, wait, report };
         run.check_quorums(plan)?;
         run.prepare(plan)?;
+        if plan.saves_snapshot {
+            run.save_snapshot()?;
+        }
         run.stop_old_members(plan)?;
         plan.updates.iter().try_for_each(|change| run.update(change))?;
         run.start_together(&plan.together)?;
         run.start_in_turn(plan.in_turn.clone())?;
-        if plan.together.is_empty() && plan.in_turn.is_empty() {
+        if (plan.together.is_empty() && plan.in_turn.is_empty()) || run.rollout.situation.decisions.returns {
             return run.retire_data().map(|()| plan.gaps.clone());
         }
         run.finish()
@@ -84,7 +87,7 @@ impl Run<'_, '_> {
         let is_unconfirmed = |number: &usize| {
             situation.presence(&situation.hosts[*number]) == Presence::Foreign && !situation.decisions.replaces_cluster
         };
-        let restarted = plan.together.iter().filter(|change| change.needs_start && change.is_running);
+        let restarted = plan.together.iter().filter(|it| it.needs_start && it.is_running && it.switch.is_none());
         let stopped = plan.stops.iter().copied().filter(is_unconfirmed);
         let numbers: Vec<usize> = restarted.map(|change| change.host).chain(stopped).collect();
 
@@ -103,7 +106,8 @@ impl Run<'_, '_> {
         }
 
         // When a folder has changed, only a record can tell that its host has not.
-        for change in plan.changes().chain(&plan.deferred).chain(&plan.skipped).filter(|change| change.has_work()) {
+        let all = plan.changes().chain(&plan.deferred).chain(&plan.skipped);
+        for change in all.filter(|change| change.has_work() && change.switch.is_none()) {
             self.accept(change.host)?;
         }
 
@@ -125,6 +129,13 @@ impl Run<'_, '_> {
         let mut files = installed.files.clone();
         files.retain(|name, _| self.wanted(number).files.contains_key(name));
         self.call(number, Request::Accept { token: situation.token.clone(), files })
+    }
+
+    fn save_snapshot(&mut self) -> Result<()> {
+        (self.rollout.options.progress)("saving a snapshot");
+        let path = self.rollout.save_snapshot()?;
+        (self.report)(&format!("Saved a snapshot as {}", path.display()));
+        Ok(())
     }
 
     /// Stops all members that are in the way, and only then moves their folders aside.
@@ -186,6 +197,12 @@ impl Run<'_, '_> {
 
     fn install(&mut self, change: &Change) -> Result<()> {
         let number = change.host;
+        match change.switch {
+            Some(Switch::Back) => return Ok(()),
+            Some(Switch::Forth) => self.take_over(number)?,
+            None => {}
+        }
+
         self.progress(number, "installing");
         if change.has_data {
             self.send_data(number)?;
@@ -203,6 +220,53 @@ impl Run<'_, '_> {
             has_data: change.has_data,
         };
         self.call(number, Request::Install(installation))
+    }
+
+    fn take_over(&mut self, number: usize) -> Result<()> {
+        let situation = &self.rollout.situation;
+        let host = self.host(number);
+        let found = || {
+            let former = host.found.as_ref().ok()?.process.as_ref()?.former.clone();
+            Some(Former { token: situation.token.clone(), release: situation.former_release(host), ..former })
+        };
+
+        let former = situation.former(host).cloned().or_else(found).expect("the plan has an obstacle otherwise");
+        self.call(number, Request::TakeOver(former))
+    }
+
+    fn hand_back(&mut self, number: usize) -> Result<()> {
+        self.progress(number, "giving its data back to its former unit");
+        self.call(number, Request::HandBack { location: self.wanted(number).location.clone() })
+    }
+
+    /// Starts or restarts a member. One that goes back must have been handed back.
+    fn start(&mut self, change: &Change) -> Result<UnitStatus> {
+        let request = match change.switch {
+            Some(Switch::Back) => Request::StartFormer,
+            _ if change.needs_start => Request::Restart,
+            _ => Request::UnitStatus,
+        };
+        self.call(change.host, request)
+    }
+
+    fn commit(&mut self, change: &Change, otherwise: &str) -> Result<()> {
+        self.call::<()>(change.host, Request::Commit)?;
+        let what = match change.switch {
+            Some(Switch::Forth) => "switched",
+            Some(Switch::Back) => "returned to its former unit",
+            None => otherwise,
+        };
+        self.done(change.host, what);
+        Ok(())
+    }
+
+    /// Stops all these members before any of them starts with another program.
+    fn pause(&mut self, changes: &[&Change]) -> Result<()> {
+        for change in changes.iter().filter(|change| change.switch.is_some()) {
+            self.progress(change.host, "stopping");
+            self.call::<()>(change.host, Request::Pause)?;
+        }
+        Ok(())
     }
 
     fn send_data(&mut self, number: usize) -> Result<()> {
@@ -223,33 +287,32 @@ impl Run<'_, '_> {
 
     fn update(&mut self, change: &Change) -> Result<()> {
         self.install(change)?;
-        self.call::<()>(change.host, Request::Commit)?;
-        self.done(change.host, "updated");
-        Ok(())
+        self.commit(change, "updated")
     }
 
     /// No member starts before all have their files.
     fn start_together(&mut self, changes: &[Change]) -> Result<()> {
-        for change in changes.iter().filter(|change| change.has_work()) {
+        let (back, others): (Vec<&Change>, Vec<&Change>) =
+            changes.iter().partition(|change| change.switch == Some(Switch::Back));
+        for change in others.iter().filter(|change| change.has_work()) {
             self.install(change)?;
             self.done(change.host, "installed");
         }
 
+        self.pause(&Vec::from_iter(changes))?;
+        back.iter().try_for_each(|change| self.hand_back(change.host))?;
         let mut started = Vec::new();
         for change in changes {
-            let request = if change.needs_start { Request::Restart } else { Request::UnitStatus };
-            started.push((change, self.call::<UnitStatus>(change.host, request)?));
+            started.push((change, self.start(change)?));
         }
+
         // The other hosts may not have been installed yet.
         let needs_quorum = !self.rollout.situation.is_local;
         if let Some(absence) = self.await_return(&started, needs_quorum)? {
             return Err(self.give_up(changes, absence));
         }
 
-        for change in changes {
-            self.call::<()>(change.host, Request::Commit)?;
-            self.done(change.host, "started");
-        }
+        changes.iter().try_for_each(|change| self.commit(change, "started"))?;
 
         // Nothing shows that clients were served before this run, so nothing is undone.
         match changes.iter().find_map(|change| self.await_service(change, &[])) {
@@ -275,8 +338,11 @@ impl Run<'_, '_> {
             self.install(&change)?;
             self.await_safe_restart(&change)?;
 
+            if change.switch == Some(Switch::Back) {
+                self.hand_back(change.host)?;
+            }
             self.progress(change.host, "restarting");
-            let unit_status = self.call(change.host, Request::Restart)?;
+            let unit_status = self.start(&change)?;
             if let Some(absence) = self.await_return(&[(&change, unit_status)], true)? {
                 return Err(self.give_up(std::slice::from_ref(&change), absence));
             }
@@ -286,8 +352,7 @@ impl Run<'_, '_> {
                 return Err(self.give_up(std::slice::from_ref(&change), absence));
             }
 
-            self.call::<()>(change.host, Request::Commit)?;
-            self.done(change.host, if change.is_running { "restarted" } else { "started" });
+            self.commit(&change, if change.is_running { "restarted" } else { "started" })?;
         }
         Ok(())
     }
@@ -403,7 +468,8 @@ impl Run<'_, '_> {
         let member = health.at(&change.peer_url).filter(|member| health.is_up(member));
         let is_promoted = self.wanted(change.host).is_promoted();
         // A host cannot connect to every address that it may advertise.
-        let was_listening = self.host(change.host).facts().is_some_and(|facts| facts.unit_status.is_listening);
+        let was_listening =
+            change.switch.is_none() && self.host(change.host).facts().is_some_and(|it| it.unit_status.is_listening);
 
         match member {
             _ if unit_status.state != UnitState::Ready => Some("has not joined a quorum"),
@@ -417,7 +483,10 @@ impl Run<'_, '_> {
     /// Puts back what `changes` have replaced, and returns the error with the member's own.
     fn give_up(&mut self, changes: &[Change], Absence { host, reason }: Absence) -> Error {
         let error = self.call::<String>(host, Request::LastError).unwrap_or_else(|error| error.to_string());
-        let is_changed = |it: &&Change| !it.is_fresh && (it.has_program || it.is_unfinished || !it.effects.is_empty());
+        let is_changed = |it: &&Change| match it.switch {
+            Some(switch) => switch == Switch::Forth,
+            None => !it.is_fresh && (it.has_program || it.is_unfinished || !it.effects.is_empty()),
+        };
 
         let outcome = match Vec::from_iter(changes.iter().filter(is_changed)) {
             changed if changed.is_empty() => "Remove the cause, and repeat this command".to_owned(),
@@ -427,17 +496,27 @@ impl Run<'_, '_> {
     }
 
     fn revert(&mut self, changes: &[&Change]) -> Result<String> {
+        self.pause(changes)?;
+
         let mut outcome = String::new();
-        let mut started = Vec::new();
+        let mut reverted = Vec::new();
         for &change in changes {
             self.progress(change.host, "putting its previous state back");
-            let what = match self.call(change.host, Request::Revert)? {
-                true if change.has_program => "settings and program back",
-                true => "settings back",
-                false => "settings back, but its previous program cannot open the data",
+            let what = match change.switch {
+                Some(_) => self.hand_back(change.host).map(|()| "unit back")?,
+                None => match self.call(change.host, Request::Revert)? {
+                    true if change.has_program => "settings and program back",
+                    true => "settings back",
+                    false => "settings back, but its previous program cannot open the data",
+                },
             };
             outcome += &format!("{} has its previous {what}. ", self.host(change.host).name);
-            started.push((change, self.call(change.host, Request::Restart)?));
+            reverted.push(Change { switch: change.switch.map(|_| Switch::Back), needs_start: true, ..change.clone() });
+        }
+
+        let mut started = Vec::new();
+        for change in &reverted {
+            started.push((change, self.start(change)?));
         }
 
         let situation = &self.rollout.situation;
@@ -455,10 +534,12 @@ impl Run<'_, '_> {
         let situation = &mut self.rollout.situation;
         situation.decisions.adopt.clear();
         situation.decisions.restarts = false;
+        situation.readiness = None;
         for (host, folder) in
             situation.hosts.iter_mut().zip(&self.rollout.folders).filter(|(host, _)| host.wanted().is_some())
         {
-            host.role = Role::Member(wanted::read(folder)?);
+            let adopted = host.wanted().and_then(|wanted| wanted.adopted.clone());
+            host.role = Role::Member(Wanted { adopted, ..wanted::read(folder)? });
         }
         self.rollout.refresh(&drop)?;
 

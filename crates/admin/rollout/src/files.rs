@@ -20,6 +20,8 @@ pub const VARIABLES: &str = "etcd.default";
 pub const UNIT: &str = "etcd.service";
 /// That of the package.
 pub const UNIT_TEXT: &str = include_str!("../../../../deploy/systemd/etcd.service");
+/// Where an adopted host gets the program, so that its etcd stays for the way back.
+pub const ADOPTED_PROGRAM: &str = "/usr/local/lib/quorate/etcd";
 pub const PEER_AUTHORITIES: &str = "authority/peer-ca.pem";
 pub const CLIENT_AUTHORITIES: &str = "authority/client-ca.pem";
 pub const LEDGER: &str = "authority/ledger";
@@ -56,6 +58,13 @@ pub fn effects(name: &str, old: &str, new: &str) -> Vec<String> {
         }
         _ => vec![name.to_owned()],
     }
+}
+
+/// The user with whom the member runs.
+pub fn user(files: &Files) -> &str {
+    let unit = files.get(UNIT).map_or(UNIT_TEXT, String::as_str);
+    let user = unit.lines().filter_map(|line| line.trim().strip_prefix("User=")).next_back();
+    user.map(str::trim).filter(|user| !user.is_empty()).unwrap_or("etcd")
 }
 
 /// The folder that the text of an `etcd.default` names.

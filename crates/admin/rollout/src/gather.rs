@@ -15,7 +15,7 @@ use crate::health::Health;
 use crate::link::Link;
 use crate::payload::Payload;
 use crate::plan::Plan;
-use crate::situation::{Decisions, Found, Host, Presence, Role, Situation, Unlinked};
+use crate::situation::{Decisions, Found, Host, Presence, Role, Situation, Unlinked, Wanted};
 use crate::wire::{Facts, Request, UnitState};
 use crate::{Report, wanted};
 
@@ -157,7 +157,7 @@ impl<'a> Rollout<'a> {
         for (host, link) in self.situation.hosts.iter_mut().zip(&mut self.links) {
             let Some(link) = link else { continue };
             (self.options.progress)(&format!("examining {}", host.title()));
-            match examine(host, link, &self.payloads[0]) {
+            match examine(host, link, &self.payloads[0], &self.situation.token) {
                 Ok(found) => host.found = Ok(found),
                 Err(error) => host.found = Err(Unlinked::Unusable(error.to_string())),
             }
@@ -196,7 +196,8 @@ impl<'a> Rollout<'a> {
                 .map(|(number, _)| number)
                 .collect::<Vec<_>>()
         };
-        let own = of(Presence::Own);
+        let mut own = of(Presence::Own);
+        own.extend(of(Presence::Vacant).into_iter().filter(|number| situation.hosts[*number].is_pending()));
         let foreign = of(Presence::Foreign);
 
         self.situation.health = self.settled_health(&own);
@@ -222,6 +223,10 @@ impl<'a> Rollout<'a> {
 
     /// Asks through one of these hosts after the other, until one sees a quorum. `None` if no member answers.
     pub(crate) fn health(&mut self, hosts: &[usize]) -> Option<Health> {
+        if self.situation.is_mixed() {
+            return self.mixed_health(hosts);
+        }
+
         let mut best: Option<Health> = None;
         for &number in hosts {
             let Ok(encoded) = self.link(number).call::<Vec<u8>>(&Request::Survey) else { continue };
@@ -265,12 +270,16 @@ impl<'a> Rollout<'a> {
             self.situation.hosts[number].found.as_mut().expect("it has answered").unreached = unreached;
         }
         numbers.iter().try_for_each(|number| self.link(*number).call::<()>(&Request::Release))?;
+
+        if self.situation.is_mixed() {
+            self.situation.readiness = Some(self.readiness());
+        }
         Ok(Plan::new(&self.situation))
     }
 
     /// The peer URLs to which a host has not connected before.
     fn new_links(&self, number: usize) -> Vec<String> {
-        let is_new = |host: &Host| self.situation.own(host).is_none();
+        let is_new = |host: &Host| self.situation.own(host).is_none() && !host.is_pending();
         let is_listening = |host: &Host| {
             host.found
                 .as_ref()
@@ -287,8 +296,11 @@ impl<'a> Rollout<'a> {
 fn read_folders(admin: &Admin, folders: &[MemberFolder], decisions: &Decisions) -> Result<Situation> {
     let host = |folder: &MemberFolder| {
         let urls = folder.settings.get("initial-advertise-peer-urls").unwrap_or_default();
-        let role =
-            if folder.is_revoked { Role::Removed(urls.to_owned()) } else { Role::Member(wanted::read(&folder.path)?) };
+        let adopted = admin.adoption().and_then(|adoption| adoption.hosts.get(&folder.holder.to_string())).cloned();
+        let role = match folder.is_revoked {
+            true => Role::Removed(urls.to_owned()),
+            false => Role::Member(Wanted { adopted, ..wanted::read(&folder.path)? }),
+        };
         unasked(&folder.holder.name, urls, role)
     };
     let mut current = folders.iter().filter(|folder| !folder.is_revoked);
@@ -308,6 +320,7 @@ fn read_folders(admin: &Admin, folders: &[MemberFolder], decisions: &Decisions) 
         replaced: Replaced::read(admin)?,
         ledger: admin.ledger()?,
         replaced_authorities: admin.replaced_authorities(),
+        has_rotated: admin.has_rotated(),
         decisions: decisions.clone(),
         ..Situation::default()
     };
@@ -366,7 +379,7 @@ pub(crate) fn check_known(situation: &Situation, words: &[String]) -> Result<()>
 }
 
 /// The facts of a host. That of a member also gets the program offered, once.
-fn examine(host: &Host, link: &mut Link, payload: &Payload) -> Result<Found> {
+fn examine(host: &Host, link: &mut Link, payload: &Payload, token: &str) -> Result<Found> {
     let location =
         host.wanted().map_or_else(|| Path::new(provision::STATE_DIRECTORY).join(&host.name), |it| it.location.clone());
     let names = host.wanted().iter().flat_map(|wanted| wanted.files.keys().cloned()).collect();
@@ -375,5 +388,9 @@ fn examine(host: &Host, link: &mut Link, payload: &Payload) -> Result<Found> {
 
     let earlier = host.found.as_ref().ok().and_then(|found| found.offer.clone());
     let offer = if earlier.is_none() && host.wanted().is_some() { Some(link.offer(payload)?) } else { earlier };
-    Ok(Found { facts, clock_offset, offer, ..Found::default() })
+
+    let is_switched = facts.record.token == token && !facts.record.files.is_empty();
+    let is_pending = host.wanted().is_some_and(|wanted| wanted.adopted.is_some()) && !is_switched;
+    let process = if is_pending { link.call(&Request::Discover)? } else { None };
+    Ok(Found { facts, clock_offset, offer, is_pending, process, ..Found::default() })
 }

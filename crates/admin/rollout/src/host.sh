@@ -6,7 +6,7 @@ umask 022
 echo "quorate machine $(uname -m)"
 read -r digest bytes || exit
 
-for program in /usr/local/bin/etcdutl /usr/bin/etcdutl; do
+for program in /usr/local/bin/etcdutl /usr/bin/etcdutl /usr/local/lib/quorate/etcdutl; do
     if [ -f "$program" ] && [ "$(sha256sum <"$program")" = "$digest  -" ]; then
         exec "$program"
     fi

@@ -12,6 +12,7 @@
 //!
 //! This crate must never print, delete a member's data, or put a secret into a message.
 
+mod adopt;
 mod client;
 mod destinations;
 mod error;
@@ -21,6 +22,7 @@ mod gather;
 mod health;
 mod link;
 mod machine;
+mod mixed;
 mod payload;
 mod plan;
 mod situation;
@@ -29,6 +31,7 @@ mod survivors;
 mod wanted;
 mod wire;
 
+pub use adopt::{AdoptedHost, adopt};
 pub use destinations::record_destinations;
 pub use error::Error;
 pub use gather::{Options, Rollout};

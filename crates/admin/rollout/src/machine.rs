@@ -3,6 +3,7 @@
 mod account;
 mod check;
 mod data;
+mod discover;
 mod facts;
 mod install;
 mod program;
@@ -12,6 +13,8 @@ mod relay;
 mod sandbox;
 mod survey;
 mod systemd;
+mod takeover;
+mod unit_text;
 mod work;
 
 use std::fs::{File, TryLockError};
@@ -20,12 +23,16 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use config::Config;
 use serde::Serialize;
 use serde_json::Value;
 
+use self::systemd::Unit;
 use self::work::in_time;
 use crate::error::{Error, Result, failed};
-use crate::wire::{self, GREETING, ROLE_VARIABLE, Request};
+use crate::files;
+use crate::wire::{self, GREETING, ROLE_VARIABLE, Request, UnitState};
 
 const LOCK_FILE: &str = "/run/quorate-apply.lock";
 
@@ -44,6 +51,12 @@ struct Machine {
     lock: Option<File>,
     /// The folder of the installed member.
     location: Option<PathBuf>,
+    /// The settings of a member that `Discover` has found, or that has gone back to its former unit.
+    discovered: Option<Config>,
+    /// The unit of that member.
+    other_unit: Option<String>,
+    /// The user in the files of the last `Check`.
+    user: String,
     offered: Option<program::Offered>,
     listeners: Vec<TcpListener>,
     /// The connection of [`Request::Relay`].
@@ -90,13 +103,17 @@ impl Machine {
                 self.location = facts.member.as_ref().map(|member| member.location.clone());
                 json(Ok(facts))
             }
-            Request::UnitStatus => json(facts::unit_status(self.location.as_deref())),
+            Request::UnitStatus => json(match &self.other_unit {
+                Some(name) => Unit::named(name).map(|unit| unit.status()),
+                None => facts::unit_status(self.location.as_deref()),
+            }),
             Request::Survey => json(survey::ask(self.member()?)),
-            Request::Relay { is_first, bytes } => {
-                if is_first {
-                    self.relayed = Some(relay::connect(self.member()?)?);
-                }
-                json(Ok(self.relayed.as_mut().map(|stream| relay::exchange(stream, &bytes)).unwrap_or_default()))
+            Request::Relay { is_first, bytes } => json(self.relay(is_first, &bytes)),
+            Request::Discover => {
+                let (process, config) = in_time("reading its processes", discover::find)?.unzip();
+                self.other_unit = process.as_ref().map(|process| process.former.unit.clone());
+                self.discovered = config;
+                json(Ok(process))
             }
             Request::OfferSelf { digest } => {
                 self.offered = program::Offered::own(&digest)?;
@@ -106,8 +123,11 @@ impl Machine {
                 json(Ok(&self.offered.insert(program::Offered::receive(content, bytes)?).offer))
             }
             Request::Check { location, files, data_bytes } => {
-                let installed = self.location.clone();
-                let check = move || check::all(&location, &files, data_bytes, installed.as_deref());
+                self.user = files::user(&files).to_owned();
+                let is_stopped = Unit::named(self.unit())?.status().state == UnitState::Stopped;
+                let current = if is_stopped { None } else { self.config() };
+
+                let check = move || check::all(&location, &files, data_bytes, current.as_ref());
                 let (checked, listeners) = in_time("checking its disks", check)?;
                 self.listeners = listeners;
                 json(Ok(checked))
@@ -117,7 +137,7 @@ impl Machine {
                 self.listeners.clear();
                 json(Ok(()))
             }
-            Request::LastError => json(systemd::last_error()),
+            Request::LastError => json(systemd::last_error(self.unit())),
             Request::ListData => json(data::list(self.member()?)),
             Request::GetData(_) => unreachable!("its answer is not only JSON"),
             change if self.lock.is_some() => self.change(change, content),
@@ -136,12 +156,30 @@ impl Machine {
             Request::SetAside { location, retired } => {
                 json(install::set_aside(self.location.take().into_iter().chain(location), retired))
             }
-            Request::PutData { location, path, bytes } => json(data::stage(&location, &path, bytes, content)),
+            Request::PutData { location, path, bytes } => {
+                json(data::stage(&location, &self.user, &path, bytes, content))
+            }
             Request::Install(installation) => {
                 self.location = Some(installation.location.clone());
                 json(install::install(installation, self.offered.as_ref()))
             }
-            Request::Restart => json(systemd::restart()),
+            Request::Restart => {
+                self.discovered = None;
+                self.other_unit = None;
+                json(takeover::restart())
+            }
+            Request::TakeOver(former) => json(takeover::take_over(former)),
+            Request::Pause => json(takeover::pause()),
+            Request::HandBack { location } => {
+                self.discovered = self.config();
+                self.location = None;
+                json(takeover::hand_back(&location))
+            }
+            Request::StartFormer => {
+                let (status, unit) = takeover::start_former()?;
+                self.other_unit = Some(unit);
+                json(Ok(status))
+            }
             Request::Commit => json(install::commit()),
             Request::Revert => json(install::revert(self.member()?)),
             _ => unreachable!("the other requests change nothing"),
@@ -161,6 +199,25 @@ impl Machine {
             }
         }
         Ok(())
+    }
+
+    fn relay(&mut self, is_first: bool, bytes: &str) -> Result<(String, bool)> {
+        let bytes = BASE64_STANDARD.decode(bytes).map_err(|error| Error::Failed(error.to_string()))?;
+        if is_first {
+            let config = self.config().ok_or_else(|| Error::Failed("it has no valid settings".to_owned()))?;
+            self.relayed = Some(relay::connect(&config)?);
+        }
+
+        let (answer, is_open) = self.relayed.as_mut().map(|stream| relay::exchange(stream, &bytes)).unwrap_or_default();
+        Ok((BASE64_STANDARD.encode(answer), is_open))
+    }
+
+    fn config(&self) -> Option<Config> {
+        self.discovered.clone().or_else(|| facts::installed_config(self.location.as_deref()?))
+    }
+
+    fn unit(&self) -> &str {
+        self.other_unit.as_deref().unwrap_or(systemd::NAME)
     }
 
     fn member(&self) -> Result<&Path> {

@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use provision::Replaced;
+use provision::{Replaced, Values};
 use tls::{Holder, Ledger};
 
 use crate::files::Files;
 use crate::health::Health;
-use crate::wire::{Checked, Data, Facts, Installed, Offer, Record};
+use crate::mixed::Readiness;
+use crate::wire::{Checked, Data, Facts, Former, Installed, Offer, Process, Record};
 
 /// The operator's answers to what would stop a run. The lists have names or addresses.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +29,10 @@ pub struct Decisions {
     pub restarts: bool,
     /// If it is not empty, all other hosts stay as they are.
     pub only: Vec<String>,
+    /// Whether adopted hosts go back to their former units.
+    pub returns: bool,
+    /// Whether all members stop before any changes its program.
+    pub stops_all: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -44,6 +49,10 @@ pub struct Situation {
     pub decisions: Decisions,
     /// Whether the only host is this machine, and others are installed by other commands.
     pub is_local: bool,
+    /// Whether the certificates from before an adoption may have ended.
+    pub has_rotated: bool,
+    /// It is only examined for the plan of a mixed cluster.
+    pub readiness: Option<Readiness>,
 }
 
 #[derive(Clone, Debug)]
@@ -87,6 +96,8 @@ pub struct Wanted {
     pub is_new: bool,
     /// The size of the restored data in the folder.
     pub data_bytes: Option<u64>,
+    /// The settings with which `adopt` has found this member.
+    pub adopted: Option<Values>,
 }
 
 /// What a host has told.
@@ -101,6 +112,10 @@ pub struct Found {
     pub unreached: Vec<String>,
     /// The other cluster to which its member belongs.
     pub foreign: Option<Health>,
+    /// Whether its member is adopted, and no run has completed its switch.
+    pub is_pending: bool,
+    /// That member, if it runs.
+    pub process: Option<Process>,
 }
 
 /// Whose member is installed on a host.
@@ -134,7 +149,11 @@ impl Host {
     }
 
     pub fn has_process(&self) -> bool {
-        self.facts().is_some_and(|facts| facts.unit_status.state.has_process())
+        self.found.as_ref().is_ok_and(|it| it.facts.unit_status.state.has_process() || it.process.is_some())
+    }
+
+    pub fn is_pending(&self) -> bool {
+        self.found.as_ref().is_ok_and(|found| found.is_pending)
     }
 
     pub fn is_in(&self, list: &[String]) -> bool {
@@ -178,6 +197,10 @@ impl Situation {
     /// A host that has not answered counts as vacant.
     pub fn presence(&self, host: &Host) -> Presence {
         let Some(installed) = host.installed() else { return Presence::Vacant };
+        // The settings of an etcd may be in a file with the name that a folder has.
+        if host.is_pending() && installed.token.as_ref() != Some(&self.token) {
+            return Presence::Vacant;
+        }
         let configured = || crate::files::settings(&installed.files)?.get("name").map(str::to_owned);
 
         match installed.holder() {
@@ -198,6 +221,27 @@ impl Situation {
     /// The host's record, if it is about this cluster.
     pub fn record<'a>(&self, host: &'a Host) -> Option<&'a Record> {
         Some(&host.facts()?.record).filter(|record| record.token == self.token)
+    }
+
+    /// How the host's member ran before, if a run has begun to switch it.
+    pub fn former<'a>(&self, host: &'a Host) -> Option<&'a Former> {
+        host.facts()?.former.as_ref().filter(|former| former.token == self.token)
+    }
+
+    /// The release of etcd that a host runs, or ran before its switch. It is empty if its member does not answer.
+    pub fn former_release(&self, host: &Host) -> Option<String> {
+        if let Some(former) = self.former(host) {
+            return former.release.clone();
+        }
+
+        host.found.as_ref().ok()?.process.as_ref()?.former.release.as_ref()?;
+        let member = self.health.as_ref().and_then(|health| health.at(&host.wanted()?.peer_url));
+        Some(member.and_then(|it| it.observation.as_ref()).map(|it| it.version.clone()).unwrap_or_default())
+    }
+
+    /// Whether a member runs etcd, or is about to.
+    pub fn is_mixed(&self) -> bool {
+        self.decisions.returns || self.hosts.iter().any(Host::is_pending)
     }
 
     /// The survey, if it shows a quorum.

@@ -108,9 +108,10 @@ impl Rollout<'_> {
         let ledgers: Vec<_> =
             situation.members().filter_map(|(_, host, _)| situation.own(host)).map(Installed::ledger).collect();
         let admin = self.operator.as_ref().expect("only an operator asks for the status").admin;
-        for ClientFolder { holder, expiry, .. } in admin.client_folders()? {
+        for ClientFolder { holder, expiry, path } in admin.client_folders()? {
             let application = all.entry(holder.name.clone()).or_default();
-            let is_deleted = users.is_some() && application.roles.is_none();
+            // The operator of an adopted cluster may need no user.
+            let is_deleted = users.is_some() && application.roles.is_none() && path != admin.path();
             application.is_revoked = is_deleted || ledgers.iter().any(|ledger| ledger.is_revoked(&holder));
             application.certificate_end = Some(inspect::seconds(expiry) as i64);
             application.name = holder.name;
@@ -128,7 +129,10 @@ fn host_status(situation: &Situation, host: &Host, wanted: &Wanted) -> HostStatu
         name: host.name.clone(),
         address: host.address.clone(),
         state: state(situation, host, member.filter(|member| member.observation.is_some())),
-        build: host.facts().and_then(|facts| facts.program.as_ref()).map(|program| program.build()),
+        build: match situation.former_release(host) {
+            Some(release) if host.is_pending() => Some(format!("etcd {release}")),
+            _ => host.facts().and_then(|facts| facts.program.as_ref()).map(|program| program.build()),
+        },
         certificate_end: certificates.filter(|it| it.renewal_due == 0).map(|it| it.not_after).min(),
     }
 }
@@ -138,6 +142,8 @@ fn state(situation: &Situation, host: &Host, answering: Option<&MemberSurvey>) -
         (Some(member), ..) => return member.state().as_str_name().to_lowercase().replace('_', " "),
         (_, Err(Unlinked::Unreachable(_)), _) => "unreachable",
         (_, Err(Unlinked::Unusable(_)), _) => "unknown",
+        _ if host.is_pending() && host.has_process() => "not answering",
+        _ if host.is_pending() => "stopped",
         (.., Presence::Vacant | Presence::Revoked | Presence::Sibling) => "not installed",
         (.., Presence::Foreign) => "other cluster",
         (.., Presence::Own) if host.has_process() => "not answering",

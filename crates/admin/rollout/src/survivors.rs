@@ -106,6 +106,13 @@ impl Rollout<'_> {
         }
 
         check_known(situation, &situation.decisions.lost)?;
+        if let Some(host) = situation.hosts.iter().find(|host| host.is_pending()) {
+            return Err(Error::Failed(format!(
+                "{} is not switched to Quorate, so its data cannot be copied. Bring the other members back, or run \
+                 `etcdutl cluster restore` with a snapshot, such as admin/before-switch-TIME.db",
+                host.title()
+            )));
+        }
 
         let mut unconfirmed = Vec::new();
         for (_, host, wanted) in situation.members() {
@@ -217,5 +224,5 @@ fn has_data(host: &Host) -> bool {
 fn argument(host: &Host) -> String {
     let settings = host.wanted().and_then(|wanted| files::settings(&wanted.saved));
     let url = settings.as_ref().and_then(|settings| settings.get("advertise-client-urls")?.split(',').next());
-    format!("{}={}", host.name, url.map_or(&*host.address, |url| url.trim().trim_start_matches("https://")))
+    format!("{}={}", host.name, url.map_or(&*host.address, |url| url.trim().rsplit("://").next().unwrap_or_default()))
 }

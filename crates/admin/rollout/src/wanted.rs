@@ -25,6 +25,7 @@ pub fn read(folder: &Path) -> Result<Wanted> {
         saved,
         is_new: settings.get("initial-cluster-state").is_none_or(|state| state == "new"),
         data_bytes: restored_bytes(folder)?,
+        adopted: None,
     })
 }
 

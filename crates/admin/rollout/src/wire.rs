@@ -37,9 +37,19 @@ pub enum Request {
     UnitStatus,
     /// The members as the installed one sees them: an encoded `SurveyResponse`.
     Survey,
-    /// `(Vec<u8>, bool)`: sends bytes to the member's client port, over a new connection if `is_first`. Returns what
-    /// has arrived since, and whether the connection is still open.
-    Relay { is_first: bool, bytes: Vec<u8> },
+    /// `(String, bool)`: sends bytes to the member's client port, over a new connection if `is_first`. Returns what has
+    /// arrived since, and whether the connection is still open. Both directions are in base64.
+    Relay { is_first: bool, bytes: String },
+    /// `Option<Process>`: finds a member that systemd runs in any unit. Later requests are about it, until `Restart`.
+    Discover,
+    /// Moves the files of the former unit out of the way of `Install`, and records them. Its member keeps running.
+    TakeOver(Former),
+    /// Stops the member in either unit, until the next start or boot.
+    Pause,
+    /// Stops the member, and gives its data and its files back to the former unit.
+    HandBack { location: PathBuf },
+    /// [`UnitStatus`]: starts the former unit, and forgets the takeover.
+    StartFormer,
     /// `Option<Offer>`: offers the answering program for installation, if it has this digest.
     OfferSelf { digest: String },
     /// [`Offer`]: offers the program or the package that follows.
@@ -121,6 +131,49 @@ pub struct Facts {
     pub running: Option<String>,
     pub member: Option<Installed>,
     pub record: Record,
+    #[serde(default)]
+    pub former: Option<Former>,
+    /// Whether the program of that unit is still what it was.
+    #[serde(default)]
+    pub has_former_program: bool,
+}
+
+/// A member that no run has installed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Process {
+    /// Without the fields that only the operator knows.
+    pub former: Former,
+    pub settings: provision::Values,
+    /// The text of a unit for Quorate, with what its own has chosen.
+    pub unit: String,
+    /// The lines of the variables that its archiver needs.
+    pub variables: String,
+    /// The names in its certificates.
+    pub names: Vec<String>,
+    /// The certificates that its peer port and its client port trust.
+    pub trusted: [String; 2],
+    /// What a switch does not keep.
+    pub notes: Vec<String>,
+    /// Why it cannot be switched.
+    pub obstacles: Vec<String>,
+}
+
+/// How a member ran before its adoption. It is also the format of a file on the host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Former {
+    /// That of the folders.
+    pub token: String,
+    /// Such as `etcd.service`.
+    pub unit: String,
+    pub was_enabled: bool,
+    pub program: PathBuf,
+    /// The release of etcd. `None` if the program is Quorate.
+    pub release: Option<String>,
+    pub data_dir: PathBuf,
+    pub wal_dir: Option<PathBuf>,
+    /// The paths that an installation replaces, each with its new name if it existed.
+    pub moved: Vec<(PathBuf, Option<PathBuf>)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

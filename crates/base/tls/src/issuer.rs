@@ -11,7 +11,7 @@ mod signing;
 
 pub use hosts::{HostIssuer, LOOPBACK, host_name, is_below};
 pub(crate) use parameters::{authority_parameters, leaf_parameters};
-pub use rotation::{authority_ids, issue_time};
+pub use rotation::{authority_ids, issue_time, only_certificates};
 
 use crate::files::{self, PEM_BYTES_MAX};
 use crate::holder::{Holder, HolderKind, parsed};
@@ -119,6 +119,15 @@ impl Issuer {
         let own = own.ok_or_else(|| invalid(&"its first certificate is not that of an authority (CA:TRUE)"))?;
         let parameters = signer_parameters(&own);
         Ok(Issuer { path: path.to_owned(), signer: rcgen::Issuer::new(parameters, key), chain })
+    }
+
+    /// The authority among the `trusted` certificates that has this `key`. The others follow it if it is no root.
+    pub fn among(path: &Path, trusted: &str, key: &str) -> Option<Issuer> {
+        let all = certificates(trusted.as_bytes());
+        all.iter().find_map(|own| {
+            let above = all.iter().filter(|other| *other != own && !is_root(own));
+            Issuer::parse(path, (encode([own].into_iter().chain(above)) + key).as_bytes()).ok()
+        })
     }
 
     /// The content of its file. The key comes last, so a partial copy is not accepted.

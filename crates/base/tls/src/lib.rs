@@ -43,6 +43,7 @@ pub use holder::{Holder, HolderKind, Remote};
 pub use identity::{Expiry, Pair};
 pub use issuer::{
     HostIssuer, ISSUED_LIFETIMES, Issued, Issuer, LOOPBACK, Subject, authority_ids, host_name, is_below, issue_time,
+    only_certificates,
 };
 pub use key_block::KeyBlock;
 pub use ledger::{HOLDER_ROLE, LEDGER_FILE, Ledger};

@@ -3,6 +3,7 @@
 //! The crates `provision` and `rollout` do the work. Results are printed only after all folders are written, because a
 //! closed pipe ends the command.
 
+mod adopt;
 mod apply;
 mod flags;
 mod recover;
@@ -24,8 +25,8 @@ use cmdline::text::names;
 use provision::{Access, Admin, Application, Changes, Checks, Choices, Existing, Host, Step};
 
 use self::flags::{
-    ADD_NAME, ADMIN, ARCHIVE, AUTHORITY, COPY_CREDENTIALS, FINISH, FOR_ETCD, FORCE, GATEWAY, KEEP_ROLES, LIFETIME,
-    NEW_IDENTITY, OUTPUT, PLAIN, PREFIX, READ_ONLY, REPLACE, ROOT, SKIP_CLIENTS, UNENCRYPTED, admin_path,
+    ADD_NAME, ADMIN, ARCHIVE, AUTHORITY, CA_KEY, COPY_CREDENTIALS, FINISH, FOR_ETCD, FORCE, GATEWAY, KEEP_ROLES,
+    LIFETIME, NEW_IDENTITY, OUTPUT, PLAIN, PREFIX, READ_ONLY, REPLACE, ROOT, SKIP_CLIENTS, UNENCRYPTED, admin_path,
     new_directory, non_empty, output,
 };
 use self::report::{failure, warn};
@@ -102,6 +103,7 @@ const RENEW: CommandSpec = CommandSpec {
             ADD_NAME,
             PLAIN,
             FOR_ETCD,
+            CA_KEY,
         ])
 };
 const ROTATE: CommandSpec = CommandSpec {
@@ -121,6 +123,7 @@ const ROTATE: CommandSpec = CommandSpec {
 pub const COMMAND: CommandSpec = CommandSpec::new("cluster <subcommand>", "Sets up a secure cluster, and maintains it")
     .subcommands(&[
         INIT,
+        adopt::COMMAND,
         apply::APPLY,
         status::COMMAND,
         ADD_MEMBER,
@@ -138,6 +141,7 @@ pub const COMMAND: CommandSpec = CommandSpec::new("cluster <subcommand>", "Sets 
 pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
     match command {
         "init" => init(matches),
+        "adopt" => adopt::run(matches),
         "apply" => apply::apply(matches),
         "install" => apply::install(matches),
         "status" => status::run(matches),
@@ -261,6 +265,7 @@ async fn renew(matches: &ArgMatches) -> Result<()> {
         names: ADD_NAME.list(matches),
         is_for_etcd: FOR_ETCD.is_on(matches),
         makes_plain: PLAIN.is_on(matches),
+        keys: CA_KEY.list(matches).into_iter().map(PathBuf::from).collect(),
     };
     let renewed = provision::renew(&mut admin, &paths(matches), &changes, &warn).await.map_err(failure)?;
     report::renewed(&admin, &renewed, &changes)

@@ -417,7 +417,8 @@ pub mod recorded_event {
         Unknown = 0,
         /// `detail` is the version.
         Started = 1,
-        /// The same, after a run that has recorded neither STOPPED nor HALTED.
+        /// The same, after a run that has recorded neither STOPPED nor HALTED. That run was last seen `seconds` before
+        /// this, if that is not 0.
         StartedAfterCrash = 2,
         /// An orderly stop has begun.
         Stopped = 3,
@@ -460,6 +461,14 @@ pub mod recorded_event {
         /// `detail` is the kind of the repair.
         Repaired = 26,
         BackupFailed = 27,
+        /// `detail` is `NAME=VALUE`, or only the name of what has ended. It is recorded when it differs from the last one.
+        State = 28,
+        /// `detail` is the same, and the member has had another value before.
+        StateChanged = 29,
+        /// `detail` is the host or the application.
+        Revoked = 30,
+        /// The member has started with restored data. `detail` is its revision.
+        Restored = 31,
     }
     impl Kind {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -496,6 +505,10 @@ pub mod recorded_event {
                 Self::AlarmCleared => "ALARM_CLEARED",
                 Self::Repaired => "REPAIRED",
                 Self::BackupFailed => "BACKUP_FAILED",
+                Self::State => "STATE",
+                Self::StateChanged => "STATE_CHANGED",
+                Self::Revoked => "REVOKED",
+                Self::Restored => "RESTORED",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -529,6 +542,10 @@ pub mod recorded_event {
                 "ALARM_CLEARED" => Some(Self::AlarmCleared),
                 "REPAIRED" => Some(Self::Repaired),
                 "BACKUP_FAILED" => Some(Self::BackupFailed),
+                "STATE" => Some(Self::State),
+                "STATE_CHANGED" => Some(Self::StateChanged),
+                "REVOKED" => Some(Self::Revoked),
+                "RESTORED" => Some(Self::Restored),
                 _ => None,
             }
         }

@@ -168,7 +168,7 @@ fn summary(
     }
     parts.extend(new.iter().map(|member| match findings::tls_error(members, member) {
         Some(_) => format!("member {} cannot join because of a TLS error", member.name),
-        None => format!("member {} has not started", member.name),
+        None => format!("{} has not started", findings::new_member(members, member)),
     }));
     // A voter that hangs stays connected for a while, and counts as available.
     let may_hang = members.iter().any(|it| !it.is_learner && it.state() != State::Unreachable && !it.error.is_empty());

@@ -21,6 +21,7 @@ pub(crate) use availability::{is_stuck, transfers};
 pub use backups::RETAIN_SECONDS_MIN;
 pub(crate) use cluster::{Cluster, is_new};
 pub use cluster::{rejection, tls_error};
+pub(crate) use identities::new_member;
 pub use identities::{BORING_CLIENTS, identities_of, replaces, used_certificates};
 pub use machines::CERTIFICATE_WARNING_SECONDS;
 pub use production::production;
@@ -46,6 +47,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         availability::leader_changes,
         availability::failed_leaders,
         recurring::causes,
+        recurring::recent_outages,
         divergence::keys,
         space::alarms,
         space::quota,

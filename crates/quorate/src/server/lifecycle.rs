@@ -120,6 +120,7 @@ async fn run_member(
     settings.audit.clone_from(&audit);
     settings.certificates = secure.register.clone();
     settings.own_identity = own_identity;
+    settings.build = format!("{} ({})", syntax::version::QUORATE, host.commit());
     settings.shows_process = host.shows_process();
     settings.enable_pprof &= host.shows_process();
 

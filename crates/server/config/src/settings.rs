@@ -5,6 +5,7 @@
 //! methods here and in [`cluster`].
 
 mod archive;
+mod as_file;
 mod auth;
 mod cluster;
 mod compaction;
@@ -29,6 +30,7 @@ pub use discovery::{Discovery, DiscoveryService, Login};
 pub use restore::InitialRestore;
 pub use security::{Security, Side};
 
+use crate::flags::Value;
 use crate::gates;
 use syntax::Url;
 use telemetry::logging;
@@ -213,6 +215,8 @@ pub struct Config {
     pub log_targets: logging::outputs::Targets,
     /// Distributed tracing, if it is enabled.
     pub tracing: Option<traces::Settings>,
+    /// The flags that differ from their defaults, without those that only a first start reads.
+    given: Vec<(&'static str, Value)>,
     /// The fields of [`Config::start_record`].
     start_fields: Vec<(&'static str, serde_json::Value)>,
 }

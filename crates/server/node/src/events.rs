@@ -14,7 +14,7 @@ pub(crate) use writer::Writer;
 use member::ids::{MemberId, Term};
 use parking_lot::{Condvar, Mutex};
 use proto::quoratepb::RecordedEvent;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};
 
 /// The limit applies to each kind, so that a link which fails all night cannot displace the elections.
@@ -68,6 +68,8 @@ struct State {
     term: Term,
     /// The number of the latest events that the writer has not taken yet.
     unsaved: usize,
+    /// Whether `events` has those of earlier runs.
+    is_loaded: bool,
     /// The member has stopped or halted, and records nothing more.
     is_closed: bool,
     /// The writer has saved what it could.
@@ -118,6 +120,33 @@ impl Recorder {
         self.changed.notify_all();
     }
 
+    /// Records how these values differ from the last recorded ones. Does nothing, and returns false, until the earlier
+    /// runs are loaded.
+    pub(crate) fn add_state(&self, values: &BTreeMap<&str, String>) -> bool {
+        let Some(before) = self.recorded_state() else { return false };
+        let kind = if before.is_empty() { Kind::State } else { Kind::StateChanged };
+
+        for (name, value) in values.iter().filter(|(name, value)| before.get(**name) != Some(value)) {
+            self.add(Event::new(kind).with_detail(format!("{name}={value}")));
+        }
+        for name in before.keys().filter(|name| !values.contains_key(name.as_str())) {
+            self.add(Event::new(kind).with_detail(name));
+        }
+        true
+    }
+
+    fn recorded_state(&self) -> Option<BTreeMap<String, String>> {
+        let state = self.state.lock();
+        let mut values = BTreeMap::new();
+        for event in state.events.iter().filter(|it| matches!(it.kind(), Kind::State | Kind::StateChanged)) {
+            match event.detail.split_once('=') {
+                Some((name, value)) => values.insert(name.to_owned(), value.to_owned()),
+                None => values.remove(&event.detail),
+            };
+        }
+        state.is_loaded.then_some(values)
+    }
+
     pub(crate) fn set_term(&self, term: Term) {
         self.state.lock().term = term;
     }
@@ -155,5 +184,21 @@ mod tests {
         assert!(events[2].detail.starts_with("500 ä"));
         assert!(events[2].detail.len() <= DETAIL_BYTES_MAX);
         assert_eq!(recorder.since(f64::MAX).len(), 1 + EVENTS_PER_KIND_MAX, "from the last leader on");
+    }
+
+    #[test]
+    fn only_a_difference_from_the_first_state_is_a_change() {
+        let recorder = Recorder::new(MemberId(1), Term(2));
+        let add = |values: &[(&str, &str)]| {
+            recorder.add_state(&values.iter().map(|(name, value)| (*name, (*value).to_owned())).collect())
+        };
+        assert!(!add(&[("a", "0")]), "the earlier runs are unknown");
+
+        recorder.state.lock().is_loaded = true;
+        for values in [&[("a", "1"), ("b", "1")], &[("a", "2"), ("c", "1")], &[("a", "2"), ("c", "1")]] {
+            assert!(add(values));
+        }
+        let changes = recorder.since(0.0).into_iter().filter(|it| it.kind() == Kind::StateChanged);
+        assert_eq!(changes.map(|it| it.detail).collect::<Vec<_>>(), ["a=2", "c=1", "b"]);
     }
 }

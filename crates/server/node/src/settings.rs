@@ -58,6 +58,10 @@ pub struct Settings {
     pub initial_root_password: Option<auth::Secret>,
     /// Whether the member has the configuration of `etcdutl cluster init`. A certificate then ends with its user.
     pub is_generated: bool,
+    /// The flags that differ from their defaults, for the record of events.
+    pub given: Vec<(&'static str, String)>,
+    /// The version and the commit of the program, for the same.
+    pub build: String,
     /// The certificates at its ports. Store adds the revocations of the replicated state.
     pub certificates: Arc<tls::Register>,
     /// The part of an observation that follows from the member's own authorities.

@@ -1,4 +1,4 @@
-//! The user `etcd`. Root never writes in a folder of that user, who could lead it anywhere with a link.
+//! The member's user, usually `etcd`. Root never writes in a folder of that user, who could lead it anywhere with a link.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -12,7 +12,6 @@ use rustix::fs::OFlags;
 use super::work::run;
 use crate::error::{Error, Result, failed};
 
-const NAME: &str = "etcd";
 const TEXT_BYTES_MAX: u64 = 4 << 20;
 
 #[derive(Clone, Copy)]
@@ -22,30 +21,30 @@ pub struct Account {
 }
 
 impl Account {
-    pub fn find() -> Option<Account> {
-        let id = |flag| run(Command::new("id").args([flag, NAME])).ok()?.trim().parse().ok();
+    pub fn find(name: &str) -> Option<Account> {
+        let id = |flag| run(Command::new("id").args([flag, "--", name])).ok()?.trim().parse().ok();
         Some(Account { user: id("-u")?, group: id("-g")? })
     }
 
     /// Finds or creates it. A new one gets the `preferred` uid if that is free.
-    pub fn ensure(preferred: Option<u32>) -> Result<Account> {
-        if let Some(account) = Account::find() {
+    pub fn ensure(name: &str, preferred: Option<u32>) -> Result<Account> {
+        if let Some(account) = Account::find(name) {
             return Ok(account);
         }
 
         let add = |uid: Option<u32>| {
             let mut command = Command::new("useradd");
             command.args(["--system", "--home-dir", STATE_DIRECTORY, "--shell", "/usr/sbin/nologin"]);
-            run(command.args(uid.map(|uid| format!("--uid={uid}"))).arg(NAME))
+            run(command.args(uid.map(|uid| format!("--uid={uid}"))).args(["--", name]))
         };
         add(preferred).or_else(|_| add(None))?;
-        Account::find().ok_or_else(|| Error::Failed(format!("the user {NAME} was created, and cannot be found")))
+        Account::find(name).ok_or_else(|| Error::Failed(format!("the user {name} was created, and cannot be found")))
     }
 
     /// Does work as this user.
     pub fn act<T: Send>(self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         let act = || {
-            os::set_thread_user(self.user, self.group).map_err(failed("become", Path::new(NAME)))?;
+            os::set_thread_user(self.user, self.group).map_err(failed("become", Path::new("the member's user")))?;
             work()
         };
         std::thread::scope(|scope| scope.spawn(act).join().expect("the work does not panic"))

@@ -19,10 +19,9 @@ use telemetry::logging::{Level, Record};
 use super::account::Account;
 use super::facts;
 use super::sandbox::Sandbox;
-use super::systemd::Unit;
 use super::work::in_time;
 use crate::error::{Error, Result, failed};
-use crate::files::{Files, VARIABLES};
+use crate::files::{self, Files, VARIABLES};
 use crate::wire::{Checked, LocalArchive, ROLE_VARIABLE};
 
 /// The role of a process that tries the archive, with the user and the variables of the member.
@@ -33,12 +32,12 @@ const FREE_BYTES_MIN: u64 = 256 << 20;
 const REQUEST_BYTES_MIN: usize = 2048;
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// See [`Request::Check`](crate::wire::Request::Check). `installed` is the folder of the member that the host has now.
+/// See [`Request::Check`](crate::wire::Request::Check). `current` has the settings of the member that runs now.
 pub fn all(
     location: &Path,
     files: &Files,
     data_bytes: u64,
-    installed: Option<&Path>,
+    current: Option<&Config>,
 ) -> Result<(Checked, Vec<TcpListener>)> {
     let (config, records) = match facts::config(location, files) {
         Ok(parsed) => parsed,
@@ -49,10 +48,15 @@ pub fn all(
     let sandbox = Sandbox::of(files);
     let in_sandbox = archive_directory(&config).map_or(Ok(()), |path| sandbox.check("the archive", path));
     let mut checked = Checked {
-        errors: path_errors(location, &config, &sandbox),
+        errors: [
+            path_errors(location, &config, files, &sandbox),
+            missing_files(location, &config),
+            import_errors(&config),
+        ]
+        .concat(),
         quota_bytes: config.quota_bytes,
         warnings: records.iter().filter(|record| record.level == Level::Warn).map(warning).collect(),
-        archive_error: try_archive(&config, files, Account::find())
+        archive_error: try_archive(&config, files, Account::find(files::user(files)))
             .err()
             .map(|error| error.to_string())
             .or(in_sandbox.err()),
@@ -71,12 +75,10 @@ pub fn all(
     }
 
     // The ports of a member that runs, or is about to, become free at its restart.
-    let is_stopped = Unit::read()?.status().state == crate::wire::UnitState::Stopped;
-    let current = installed.filter(|_| !is_stopped).and_then(facts::installed_config);
     let is_held = |url: &&Url| {
-        current.iter().flat_map(listen_urls).any(|old| old.port() == url.port() && old.host() == url.host())
+        current.into_iter().flat_map(listen_urls).any(|old| old.port() == url.port() && old.host() == url.host())
     };
-    let shares_port = |url: &Url| current.iter().flat_map(listen_urls).any(|old| old.port() == url.port());
+    let shares_port = |url: &Url| current.into_iter().flat_map(listen_urls).any(|old| old.port() == url.port());
 
     let mut listeners = Vec::new();
     for url in listen_urls(&config).filter(|url| !is_held(url)) {
@@ -98,7 +100,7 @@ fn archive_directory(config: &Config) -> Option<&Path> {
 }
 
 /// Why the member could not write its files.
-fn path_errors(location: &Path, config: &Config, sandbox: &Sandbox) -> Vec<String> {
+fn path_errors(location: &Path, config: &Config, files: &Files, sandbox: &Sandbox) -> Vec<String> {
     let mut errors =
         Vec::from_iter(archive::check_mounted(&location.join(&config.data_dir)).err().map(|it| it.to_string()));
 
@@ -108,25 +110,54 @@ fn path_errors(location: &Path, config: &Config, sandbox: &Sandbox) -> Vec<Strin
         ("audit-log", config.audit_log.as_ref()),
     ];
     for (name, path) in paths.into_iter().filter_map(|(name, path)| Some((name, location.join(path?)))) {
-        errors.extend(sandbox.check(name, &path).err().or_else(|| unwritable(name, &path, location, sandbox)));
+        errors.extend(
+            sandbox.check(name, &path).err().or_else(|| unwritable(name, &path, location, files::user(files), sandbox)),
+        );
     }
     errors
 }
 
+/// The certificates and keys that the host must have by itself.
+fn missing_files(location: &Path, config: &Config) -> Vec<String> {
+    let sides = [&config.security.clients, &config.security.peers].into_iter();
+    let read = sides.flat_map(|side| {
+        let pair = if side.issuer.is_some() { [&None; 2] } else { [&side.certificate, &side.key] };
+        [&side.authorities, &side.revoked, &side.issuer].into_iter().chain(pair).flatten()
+    });
+
+    let missing = read.filter(|path| path.is_absolute() && !path.starts_with(location) && !path.exists());
+    let missing = std::collections::BTreeSet::from_iter(missing).into_iter();
+    missing.map(|path| format!("its settings name {}, which does not exist there", path.display())).collect()
+}
+
+/// Why the member would not start on the data of etcd.
+fn import_errors(config: &Config) -> Vec<String> {
+    if !config.data_dir.join(member::migration::DATABASE).is_file() {
+        return Vec::new();
+    }
+
+    let rules = offline::Rules { discards_v2_keys: config.discard_v2_keys, ..offline::Rules::default() };
+    match offline::dry_run(&config.data_dir, config.wal_dir.as_deref(), rules, &drop) {
+        Ok(found) => found.problems,
+        Err(error) => vec![error.to_string()],
+    }
+}
+
 /// An installation gives the member its own folder, and no other.
-fn unwritable(name: &str, path: &Path, location: &Path, sandbox: &Sandbox) -> Option<String> {
+fn unwritable(name: &str, path: &Path, location: &Path, user: &str, sandbox: &Sandbox) -> Option<String> {
     if path.starts_with(location) || sandbox.provides(path) {
         return None;
     }
 
     let existing = path.ancestors().find(|it| it.exists())?;
     let may_write = || Ok(accessat(CWD, existing, Access::WRITE_OK, AtFlags::EACCESS).is_ok());
-    let is_writable = match Account::find() {
+    let is_writable = match Account::find(user) {
         Some(account) => account.act(may_write).unwrap_or(true),
         None => existing.metadata().is_ok_and(|found| found.mode() & 0o002 != 0),
     };
-    (!is_writable)
-        .then(|| format!("the user etcd cannot write to {name} {}. Create its directory for that user", path.display()))
+    (!is_writable).then(|| {
+        format!("the user {user} cannot write to {name} {}. Create its directory for that user", path.display())
+    })
 }
 
 fn listen_urls(config: &Config) -> impl Iterator<Item = &Url> {
@@ -171,7 +202,7 @@ pub fn prepare(location: &Path, files: &Files) -> Result<()> {
 
     // The hosts share that directory, so the first one decides the uid of the others.
     let owner = directory.and_then(|path| path.metadata().ok()).map(|found| found.uid());
-    let account = Account::ensure(owner.filter(|uid| *uid != 0))?;
+    let account = Account::ensure(files::user(files), owner.filter(|uid| *uid != 0))?;
     directory.into_iter().try_for_each(|path| account.own_directory(path))?;
     try_archive(&config, files, Some(account))
 }
@@ -223,7 +254,7 @@ fn try_directory(path: &Path, account: Option<Account>) -> Result<()> {
     let written = account.act(|| tempfile::tempfile_in(path).map(drop).map_err(failed("write in", path)));
     written.map_err(|_| {
         unusable(&format!(
-            "is not writable for the user etcd, who has the uid {} here. Its owner has {}. Use one uid on all hosts, \
+            "is not writable for the member's user, who has the uid {} here. Its owner has {}. Use one uid on all hosts, \
              and give it the directory",
             account.user,
             found.uid()

@@ -23,9 +23,9 @@ pub fn staged(location: &Path) -> PathBuf {
 }
 
 /// See [`Request::PutData`](crate::wire::Request::PutData).
-pub fn stage(location: &Path, path: &Path, bytes: Option<u64>, content: &mut dyn Read) -> Result<()> {
+pub fn stage(location: &Path, user: &str, path: &Path, bytes: Option<u64>, content: &mut dyn Read) -> Result<()> {
     let target = files::below(&staged(location), path)?;
-    let account = Account::ensure(None)?;
+    let account = Account::ensure(user, None)?;
     let Some(bytes) = bytes else {
         account.create_folder(location)?;
         return account.act(|| {
@@ -62,8 +62,10 @@ pub fn list(location: &Path) -> Result<Vec<DataFile>> {
     let root = facts::data_directory(location);
     let is_wanted = |path: &Path| {
         let is_log = [dirs::LOG, dirs::STORE].iter().any(|log| path.starts_with(log) && path.iter().count() <= 3);
-        let is_marker =
-            path.parent() == Some(Path::new("member")) && root.join(path).is_file() && path != dirs::RESERVE;
+        let is_marker = path.parent() == Some(Path::new("member"))
+            && root.join(path).is_file()
+            && path != dirs::RESERVE
+            && path != dirs::EVENTS;
         path == "member" || is_marker || (is_log && !path.ends_with(dirs::OWNER) && !path.ends_with("lost+found"))
     };
 

@@ -16,7 +16,7 @@ use super::systemd::Unit;
 use super::{account, program, purge, record};
 use crate::error::Result;
 use crate::files::{self, Files, LEDGER, PEER_AUTHORITIES, SETTINGS, UNIT, VARIABLES};
-use crate::wire::{Data, Facts, Installed, Record, UnitStatus};
+use crate::wire::{Data, Facts, Former, Installed, Record, UnitStatus};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -49,6 +49,9 @@ pub fn gather(location: &Path, names: &BTreeSet<String>) -> Result<Facts> {
     let found = named.into_iter().chain([location.to_owned()]).find(|folder| folder.join(SETTINGS).exists());
     let member = found.map(|folder| installed(folder, names, &record)).transpose()?;
 
+    let former = record::former()?;
+    let is_unchanged = |it: &Former| it.program.is_file() && program::is_quorate(&it.program) == it.release.is_none();
+
     let program_path = unit.program();
     Ok(Facts {
         unit_status: unit_status(member.as_ref().map(|member| &*member.location))?,
@@ -58,6 +61,8 @@ pub fn gather(location: &Path, names: &BTreeSet<String>) -> Result<Facts> {
         foreign_command: unit.foreign_command(&program_path),
         is_exposed_to_purge: purge::is_exposed(),
         can_relay: true,
+        has_former_program: former.as_ref().is_some_and(is_unchanged),
+        former,
         program_path,
         running: unit.running_program().and_then(|path| files::digest(&path).ok()),
         member,

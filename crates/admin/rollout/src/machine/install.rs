@@ -15,7 +15,7 @@ use super::program::{self, Offered};
 use super::systemd::{self, Unit};
 use super::{data, facts, purge, record};
 use crate::error::{Error, Result, failed};
-use crate::files::{self, Files, LEDGER, SETTINGS, UNIT, VARIABLES};
+use crate::files::{self, ADOPTED_PROGRAM, Files, LEDGER, SETTINGS, UNIT, VARIABLES};
 use crate::wire::{Installation, Unfinished};
 
 /// The record has this many programs.
@@ -24,7 +24,7 @@ const PROGRAMS_MAX: usize = 100;
 /// See [`Request::Install`](crate::wire::Request::Install).
 pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<()> {
     let Installation { location, token, files, seen, obsolete, ledger, has_program, has_data } = installation;
-    let account = Account::ensure(None)?;
+    let account = Account::ensure(files::user(&files), None)?;
     let current = facts::read(&location, files.keys().chain(&obsolete).map(String::as_str))?;
     if let Some(name) =
         current.keys().find(|name| seen.as_ref().is_some_and(|seen| seen.get(*name) != current.get(*name)))
@@ -33,7 +33,8 @@ pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<
             "{name} has changed on the host since the plan was made; repeat the command"
         )));
     }
-    let path = Unit::read()?.program();
+    let is_adopted = files.get(UNIT).is_some_and(|unit| unit.contains(ADOPTED_PROGRAM));
+    let path = if is_adopted { ADOPTED_PROGRAM.into() } else { Unit::read()?.program() };
 
     let mut record = record::read_for(token)?;
     let unfinished =
@@ -166,7 +167,7 @@ pub fn revert(location: &Path) -> Result<bool> {
     }
 
     previous.retain(|name, _| !files::is_authority(name));
-    write(location, &previous, Account::ensure(None)?)?;
+    write(location, &previous, Account::ensure(files::user(&previous), None)?)?;
 
     record.files.extend(written.pop().unwrap_or_default().into_iter().filter(|(name, _)| !previous.contains_key(name)));
     record::write(&record)?;
@@ -183,22 +184,23 @@ pub fn set_aside(folders: impl Iterator<Item = PathBuf>, retired: Option<String>
 
     let moved = folders.filter(|folder| folder.exists()).map(|folder| rename_aside(&folder)).collect::<Result<_>>()?;
     record::write(&record::read_for(String::new())?)?;
+    record::forget_former()?;
     Ok(moved)
 }
 
 /// An unused name for what is replaced at `path`.
-fn aside(path: &Path) -> PathBuf {
+pub fn aside(path: &Path) -> PathBuf {
     let now = inspect::seconds(SystemTime::now()) as u64;
     let mut names = (now..=now + 1000).map(|time| path.with_added_extension(format!("replaced-{time}")));
     names.find(|name| name.symlink_metadata().is_err()).unwrap_or_default()
 }
 
-fn rename_aside(path: &Path) -> Result<PathBuf> {
+pub fn rename_aside(path: &Path) -> Result<PathBuf> {
     let target = aside(path);
     rename(path, &target).map(|()| target)
 }
 
-fn rename(old: &Path, new: &Path) -> Result<()> {
+pub fn rename(old: &Path, new: &Path) -> Result<()> {
     let renamed = fs::rename(old, new).and_then(|()| File::open(new.parent().unwrap_or(new))?.sync_all());
     renamed.map_err(failed("rename", old))
 }

@@ -68,6 +68,9 @@ impl Offered {
             return run(&mut dpkg).map(drop);
         }
 
+        let directory = target.parent().unwrap_or(target);
+        fs::create_dir_all(directory).map_err(failed("create", directory))?;
+
         // The links come first, because only the program shows a later run that this step is done.
         let name = target.file_name().unwrap_or_default();
         for link in ["etcdctl", "etcdutl"].map(|name| target.with_file_name(name)) {

@@ -3,27 +3,53 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::error::{Error, Result, failed};
 use crate::files::Files;
-use crate::wire::Record;
+use crate::wire::{Former, Record};
 
 const DIRECTORY: &str = "/var/lib/quorate";
+const APPLIED: &str = "applied.json";
+const FORMER: &str = "former.json";
 
-fn file() -> PathBuf {
-    Path::new(DIRECTORY).join("applied.json")
-}
-
-pub fn read() -> Result<Record> {
-    let path = file();
+fn load<T: DeserializeOwned>(name: &str) -> Result<Option<T>> {
+    let path = Path::new(DIRECTORY).join(name);
     match fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
             Error::Failed(format!("{} is damaged ({error}); delete it, and repeat the command", path.display()))
         }),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Record::default()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed("read", &path)(error)),
     }
+}
+
+fn store(name: &str, value: &impl Serialize) -> Result<()> {
+    let directory = Path::new(DIRECTORY);
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed("create", directory))?;
+
+    let text = serde_json::to_string(value).expect("all keys are strings");
+    Ok(tls::replace_files(&[(&directory.join(name), &text, 0o600)])?)
+}
+
+pub fn read() -> Result<Record> {
+    Ok(load(APPLIED)?.unwrap_or_default())
+}
+
+pub fn former() -> Result<Option<Former>> {
+    load(FORMER)
+}
+
+pub fn write_former(former: &Former) -> Result<()> {
+    store(FORMER, former)
+}
+
+pub fn forget_former() -> Result<()> {
+    let path = Path::new(DIRECTORY).join(FORMER);
+    if path.exists() { fs::remove_file(&path).map_err(failed("remove", &path)) } else { Ok(()) }
 }
 
 /// The record, without what belongs to another cluster than that with this token.
@@ -36,11 +62,7 @@ pub fn read_for(token: String) -> Result<Record> {
 }
 
 pub fn write(record: &Record) -> Result<()> {
-    let directory = Path::new(DIRECTORY);
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed("create", directory))?;
-
-    let text = serde_json::to_string(record).expect("all keys are strings");
-    Ok(tls::replace_files(&[(&file(), &text, 0o600)])?)
+    store(APPLIED, record)
 }
 
 /// See [`Request::Accept`](crate::wire::Request::Accept).
@@ -60,5 +82,11 @@ mod tests {
         );
         let record: Record = serde_json::from_str(text).unwrap();
         assert_eq!(serde_json::to_string(&record).unwrap(), text.replace(r#""id":"1","#, ""));
+
+        let text = concat!(
+            r#"{"token":"t","unit":"kv.service","was_enabled":true,"program":"/bin/etcd","release":"3.5.1","#,
+            r#""data_dir":"/d","wal_dir":null,"moved":[["/a","/a.replaced-1"],["/b",null]]}"#
+        );
+        assert_eq!(serde_json::to_string(&serde_json::from_str::<Former>(text).unwrap()).unwrap(), text);
     }
 }

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::systemd::DROP_INS;
 use super::work::run;
 use crate::files::{Files, UNIT, UNIT_TEXT};
 
-const DROP_INS: &str = "/etc/systemd/system/etcd.service.d";
 /// The settings of a unit that hide paths, or make them read-only or writable.
 const SETTINGS: [&str; 9] = [
     "ProtectSystem",

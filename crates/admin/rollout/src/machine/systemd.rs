@@ -1,4 +1,4 @@
-//! The unit `etcd.service`.
+//! The unit `etcd.service`, and the one that an adopted member had before.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,8 @@ use super::work::run;
 use crate::error::{Error, Result};
 use crate::wire::{UnitState, UnitStatus};
 
-const NAME: &str = "etcd.service";
+pub const NAME: &str = "etcd.service";
+pub const DROP_INS: &str = "/etc/systemd/system/etcd.service.d";
 /// systemd kills a member that has not stopped after 90 seconds.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(200);
 const POLL: Duration = Duration::from_millis(50);
@@ -22,19 +23,24 @@ pub struct Unit(BTreeMap<String, String>);
 
 impl Unit {
     pub fn read() -> Result<Unit> {
+        Unit::named(NAME)
+    }
+
+    pub fn named(name: &str) -> Result<Unit> {
         if !Path::new("/run/systemd/system").is_dir() {
             return Err(Error::Failed(
                 "the host does not run systemd; start its member with `etcd --config-file`".to_owned(),
             ));
         }
 
-        let names = "--property=ActiveState,SubState,InvocationID,MainPID,ExecStart,LoadState,UnitFileState";
-        let text = systemctl(&["show", names, NAME])?;
+        let names = "--property=ActiveState,SubState,InvocationID,MainPID,ExecStart,LoadState,UnitFileState,WantedBy,\
+                     RequiredBy,BoundBy,DynamicUser,Transient";
+        let text = systemctl(&["show", names, "--", name])?;
         let pairs = text.lines().filter_map(|line| line.split_once('='));
         Ok(Unit(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()))
     }
 
-    fn get(&self, name: &str) -> &str {
+    pub fn get(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)
     }
 
@@ -52,7 +58,7 @@ impl Unit {
         self.get("UnitFileState") == "enabled"
     }
 
-    fn command(&self) -> Option<&str> {
+    pub fn command(&self) -> Option<&str> {
         Some(self.get("ExecStart").strip_prefix("{ path=")?.split_once(" ; ")?.0)
     }
 
@@ -77,7 +83,7 @@ impl Unit {
     }
 }
 
-fn systemctl(arguments: &[&str]) -> Result<String> {
+pub fn systemctl(arguments: &[&str]) -> Result<String> {
     run(Command::new("systemctl").args(arguments))
 }
 
@@ -90,28 +96,33 @@ pub fn enable() -> Result<()> {
 }
 
 pub fn stop() -> Result<()> {
-    if Unit::read()?.get("LoadState") != "not-found" {
-        systemctl(&["disable", "--now", NAME])?;
-    }
-    Ok(())
+    if_loaded(&["disable", "--now"], NAME)
 }
 
 /// Stops the member, and leaves the unit enabled.
 pub fn pause() -> Result<()> {
-    systemctl(&["stop", NAME]).map(drop)
+    if_loaded(&["stop"], NAME)
+}
+
+/// Runs a command for a unit, unless that has neither a file nor a process.
+pub fn if_loaded(command: &[&str], name: &str) -> Result<()> {
+    let unit = Unit::named(name)?;
+    if unit.get("LoadState") != "not-found" || unit.status().state.has_process() {
+        systemctl(&[command, &["--", name]].concat())?;
+    }
+    Ok(())
 }
 
 /// Returns when the new process exists. One job of systemd does both halves, so an interruption leaves no member down.
-pub fn restart() -> Result<UnitStatus> {
-    let before = Unit::read()?.status().invocation;
-    enable()?;
+pub fn restart(name: &str) -> Result<UnitStatus> {
+    let before = Unit::named(name)?.status().invocation;
     // This fails for a unit that has never run.
-    let _ = systemctl(&["reset-failed", NAME]);
-    systemctl(&["restart", "--no-block", NAME])?;
+    let _ = systemctl(&["reset-failed", "--", name]);
+    systemctl(&["restart", "--no-block", "--", name])?;
 
     let deadline = Instant::now() + RESTART_TIMEOUT;
     while Instant::now() < deadline {
-        let unit_status = Unit::read()?.status();
+        let unit_status = Unit::named(name)?.status();
         if !unit_status.invocation.is_empty() && unit_status.invocation != before {
             return Ok(unit_status);
         }
@@ -121,10 +132,10 @@ pub fn restart() -> Result<UnitStatus> {
 }
 
 /// The last error or warning of the member's latest start.
-pub fn last_error() -> Result<String> {
+pub fn last_error(name: &str) -> Result<String> {
     // The journal may not have the last lines yet.
     let _ = run(Command::new("journalctl").arg("--sync"));
-    let invocation = format!("_SYSTEMD_INVOCATION_ID={}", Unit::read()?.status().invocation);
+    let invocation = format!("_SYSTEMD_INVOCATION_ID={}", Unit::named(name)?.status().invocation);
     let last = |filters: [&str; 2]| {
         let lines = run(Command::new("journalctl").args(["--quiet", "--output=cat", "--lines=200"]).args(filters));
         lines.ok()?.lines().rev().find_map(complaint)

@@ -8,12 +8,22 @@ use crate::files::{self, Files, SETTINGS, UNIT};
 use crate::situation::{Found, Host, Situation, Wanted};
 use crate::wire::{Program, Record, UnitState};
 
+/// The direction in which an adopted member changes its unit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Switch {
+    /// To Quorate's.
+    Forth,
+    /// To its former one.
+    Back,
+}
+
 /// What a member's host needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Change {
     /// Its number in the situation.
     pub host: usize,
     pub peer_url: String,
+    pub switch: Option<Switch>,
     /// Whether it gets its folder for the first time.
     pub is_fresh: bool,
     /// Whether its own member has a process.

@@ -25,13 +25,19 @@ pub fn check(situation: &Situation, change: &Change, wanted: &Wanted, found: &Fo
     if let Some(installed) = situation.own(host) {
         reasons.extend(edits(situation, host, wanted, installed).or_else(|| identity(wanted, installed)));
     }
-    if files::settings(&wanted.files).is_some_and(|it| it.get("force-new-cluster").is_some_and(|it| it != "false")) {
-        reasons.push(
-            "would begin a cluster of its own. Remove force-new-cluster, and use `etcdutl cluster recover`".to_owned(),
-        );
-    }
     plan.obstacles.extend(reasons.into_iter().map(|reason| format!("{} {reason}", host.title())));
 
+    check_settings(situation, change, wanted, found, plan);
+}
+
+/// The part of [`check`] that does not depend on what is installed.
+pub fn check_settings(situation: &Situation, change: &Change, wanted: &Wanted, found: &Found, plan: &mut Plan) {
+    if files::settings(&wanted.files).is_some_and(|it| it.get("force-new-cluster").is_some_and(|it| it != "false")) {
+        plan.obstacles.push(format!(
+            "{} would begin a cluster of its own. Remove force-new-cluster, and use `etcdutl cluster recover`",
+            situation.hosts[change.host].title()
+        ));
+    }
     preconditions(situation, change, found, plan);
 }
 
@@ -43,7 +49,7 @@ fn occupation(situation: &Situation, host: &Host, found: &Found) -> Option<Strin
         {
             Some(
                 "runs the unit etcd with settings that are not from such a folder. If nobody needs that member, run \
-             `systemctl disable --now etcd` there"
+             `systemctl disable --now etcd` there. To manage its cluster, use `etcdutl cluster adopt`"
                     .to_owned(),
             )
         }

@@ -19,6 +19,8 @@ pub struct Plan {
     pub(crate) skipped: Vec<Change>,
     /// The removed hosts that need no further attention afterwards.
     pub(crate) settled: Vec<usize>,
+    /// Whether a snapshot is saved first.
+    pub(crate) saves_snapshot: bool,
     /// The steps as sentences.
     pub steps: Vec<String>,
     /// While there is one, nothing may be changed.

@@ -2,11 +2,11 @@
 
 use inspect::words::list;
 
-use super::change::Change;
+use super::change::{Change, Switch};
 use super::outcome::Plan;
 use crate::files::{self, LEDGER, SETTINGS, VARIABLES};
 use crate::situation::{Host, Presence, Situation};
-use crate::wire::Program;
+use crate::wire::{Former, Program};
 
 /// The value of a setting with one of these words in its name is not shown.
 const SECRET_WORDS: [&str; 3] = ["password", "secret", "args"];
@@ -14,6 +14,12 @@ const SECRET_WORDS: [&str; 3] = ["password", "secret", "args"];
 pub fn steps(situation: &Situation, plan: &Plan) -> Vec<String> {
     let mut steps: Vec<String> =
         plan.stops.iter().filter_map(|number| stop(situation, &situation.hosts[*number])).collect();
+    if plan.saves_snapshot {
+        steps.push("Save a snapshot in the admin folder".to_owned());
+    }
+    if plan.together.iter().any(|change| change.switch.is_some()) {
+        steps.push("Stop all members".to_owned());
+    }
     for change in plan.changes().filter(|change| change.has_work()) {
         steps.push(format!("{}: {}", situation.hosts[change.host].title(), change.describe(situation)));
     }
@@ -45,6 +51,10 @@ impl Change {
     pub fn describe(&self, situation: &Situation) -> String {
         let host = &situation.hosts[self.host];
         let offer = host.found.as_ref().ok().and_then(|found| found.offer.as_ref()).filter(|_| self.has_program);
+        if let Some(switch) = self.switch {
+            return self.describe_switch(situation, switch, offer.map(|offer| &offer.program));
+        }
+
         let mut parts = Vec::from_iter(offer.map(|offer| {
             let old = host.facts().and_then(|facts| facts.program.as_ref());
             let replaced = old.map(|old| format!(" in place of {}", old.build())).unwrap_or_default();
@@ -72,6 +82,28 @@ impl Change {
             false if parts.is_empty() => "record its files as applied".to_owned(),
             false => format!("{}, without a restart", list(&parts)),
         }
+    }
+
+    fn describe_switch(&self, situation: &Situation, switch: Switch, program: Option<&Program>) -> String {
+        let host = &situation.hosts[self.host];
+        let first = match (switch, situation.former_release(host).zip(program), situation.former(host)) {
+            (Switch::Forth, Some((release, program)), _) => {
+                format!("switch from etcd {release} to Quorate {}", program.build())
+            }
+            (Switch::Back, _, Some(Former { unit, release: Some(release), .. })) => {
+                format!("export its data, and return to etcd {release} with the former {unit} and its settings")
+            }
+            (Switch::Back, ..) => "return to its former unit and settings".to_owned(),
+            (Switch::Forth, ..) => "restart with its folder and a new unit".to_owned(),
+        };
+
+        let text = host.wanted().map_or("", |wanted| &wanted.files[SETTINGS]);
+        let mut parts = vec![first];
+        parts.extend(self.effects.iter().map(|name| setting(name, text)));
+        if switch == Switch::Forth && host.facts().is_some_and(|facts| facts.is_exposed_to_purge) {
+            parts.push("protect its files from a purge of etcd-server".to_owned());
+        }
+        list(&parts)
     }
 
     fn differences(&self, host: &Host) -> Vec<String> {

@@ -10,6 +10,11 @@ pub fn authority_ids(trusted: &[u8]) -> Vec<String> {
     certificates(trusted).iter().map(key_id).collect()
 }
 
+/// The certificates in a PEM text, without any keys beside them.
+pub fn only_certificates(text: &[u8]) -> String {
+    encode(&certificates(text))
+}
+
 /// When the first certificate in a file was issued.
 pub fn issue_time(file: &[u8]) -> Option<std::time::SystemTime> {
     certificates(file).first().map(issued_at)

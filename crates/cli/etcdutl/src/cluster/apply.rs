@@ -29,6 +29,8 @@ const REPLACE_CLUSTER: Flag =
 const ONLY: Flag = Flag::new("only", Kind::Texts, "", "Change only these hosts");
 const RESTART: Flag = Flag::switch("restart", "Restart the members even if nothing has changed");
 const UPGRADE: Flag = Flag::switch("upgrade", "Install the build of this machine in place of that of the members");
+const BACK: Flag = Flag::switch("back", "Return adopted hosts to the etcd, the unit and the settings that they had");
+const STOP_ALL: Flag = Flag::switch("stop-all", "Switch adopted hosts with all members stopped, which is an outage");
 pub const EXIT_CODE: Flag = Flag::switch(
     "exit-code",
     "Exit with 2 if changes are pending, and with 1 if a host is down or a change is refused",
@@ -42,8 +44,8 @@ its plan, and asks first. Members restart one at a time, and the leader last. If
 client, it gets its previous settings and program back. No data is deleted, and an interrupted run continues with the
 next.
 
-The hosts are reached with ssh, as root or as a user who may run sudo without a password. The directory is that of init
-or restore. It defaults to the one above $ETCDUTL_ADMIN.
+The hosts are reached with ssh, as root or as a user who may run sudo without a password. The directory is that of init,
+adopt or restore. It defaults to the one above $ETCDUTL_ADMIN.
 
 The exit code is 1 unless all hosts match their folders afterwards.
 
@@ -63,6 +65,8 @@ Examples:
         DISCARD,
         LOST,
         REPLACE_CLUSTER,
+        BACK,
+        STOP_ALL,
         WAIT,
         DRY_RUN,
         EXIT_CODE,
@@ -101,15 +105,24 @@ pub fn apply(matches: &ArgMatches) -> Result<()> {
         replaces_cluster: REPLACE_CLUSTER.is_on(matches),
         restarts: RESTART.is_on(matches),
         only: ONLY.list(matches),
+        returns: BACK.is_on(matches),
+        stops_all: STOP_ALL.is_on(matches),
         ..program_choice(matches)?
     };
     if ONLY.is_given(matches) && decisions.only.is_empty() {
         return Err(Failure::arguments("--only names no host; omit it to change all"));
     }
 
+    if (decisions.returns || decisions.stops_all) && admin.adoption().is_none() {
+        return Err(Failure::arguments("--back and --stop-all are for folders from `etcdutl cluster adopt`"));
+    }
+
     let was_changed = run(matches, &decisions, &SSH.list(matches), Target::Hosts(&admin))?;
     match decisions.only[..] {
         _ if !was_changed => Ok(()),
+        [] if decisions.returns => {
+            out::line("\nAll hosts run as before the adoption. Another apply switches them again.")
+        }
         [] => report::applied(&admin),
         _ => out::line("\nThe other hosts are as they were. Omit --only to change them too."),
     }

@@ -33,6 +33,8 @@ pub const FORCE: Flag = Flag::switch("force", "Go on although that may cut off m
 pub const SKIP_CLIENTS: Flag = Flag::switch("skip-clients", "Finish although clients still use old certificates");
 pub const AUTHORITY: Flag =
     Flag::text("authority", "", "Your own authority for the client port: a PEM file with its chain and its key");
+pub const CA_KEY: Flag =
+    Flag::new("ca-key", Kind::Texts, "", "The keys of an adopted cluster's authorities, which then issue from admin");
 pub const GATEWAY: Flag = Flag::switch("gateway", "Add a password and a certificate for JSON clients, such as Patroni");
 pub const ADD_NAME: Flag = Flag::new("add-name", Kind::Texts, "", "Further names or addresses of the given hosts");
 pub const FOR_ETCD: Flag =

@@ -8,7 +8,7 @@ use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
 use inspect::words::{count, list};
 use provision::{
-    Access, AddedClient, AddedMember, Admin, Changes, Choices, Error, Existing, Host, Layout, Renewal, Renewed,
+    Access, AddedClient, AddedMember, Admin, Changes, Choices, Error, Existing, Host, Layout, Port, Renewal, Renewed,
     Rotation, Step, VARIABLES_FILE, Warning,
 };
 use syntax::shell_path;
@@ -185,6 +185,13 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
         ),
         None => String::new(),
     };
+    if !admin.issues(Port::Peer) {
+        return out::prose(&format!(
+            "Removed {name}.\n{replacement}\nThen stop its member, and update the other hosts:\n\n{}",
+            apply(directory(admin))
+        ));
+    }
+
     out::prose(&format!(
         "Removed {name}, and revoked the certificates of its host.\n{replacement}\n\
          Then stop its member, and update the other hosts:\n\n{}\n\n\
@@ -208,6 +215,10 @@ pub fn renewed(admin: &Admin, renewed: &Renewed, changes: &Changes) -> Result<()
         Changes { is_for_etcd: true, .. } => {
             "Copy the `tls` of each host's folder to it, after its Quorate has stopped.".to_owned()
         }
+        _ if !changes.keys.is_empty() => format!(
+            "The admin folder now has the keys of the authorities. Restart the members with their new certificates:\n\n{}",
+            apply(directory(admin))
+        ),
         _ if changes.makes_plain || !changes.names.is_empty() || renewed.folders.iter().any(is_issued) => {
             format!("Give each host its new files. No restart is needed:\n\n{}", apply(directory(admin)))
         }

@@ -8,18 +8,15 @@ use proto::quoratepb::{Event, RecordedEvent};
 
 use super::ending::{Ending, Term};
 use super::records::{Records, is_start, peer};
-use crate::words::duration;
 
 pub(crate) const CHANGED: &str = "leader-changed";
-/// A longer time without a leader is an event.
-const OUTAGE_SECONDS_MIN: f64 = 3.0;
 
 /// A term with a leader, and how it has ended.
 pub(super) struct Leadership {
     pub term: u64,
-    leader: u64,
+    pub leader: u64,
     /// When a member has first known the leader.
-    time: f64,
+    pub time: f64,
     /// `None` unless a later leader is known.
     pub ending: Option<Ending>,
 }
@@ -50,8 +47,7 @@ pub(super) fn events(records: &Records, terms: &[Leadership]) -> Vec<Event> {
     });
     let changes = terms.windows(2).filter_map(|pair| change(records, &pair[0], &pair[1]));
     let loss = terms.last().filter(|_| !records.has_leader).map(|last| loss(records, last));
-    let outages = terms.windows(2).filter_map(|pair| outage(records, &pair[0], &pair[1]));
-    first.into_iter().chain(outages).chain(changes).chain(loss).collect()
+    first.into_iter().chain(changes).chain(loss).collect()
 }
 
 fn change(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event> {
@@ -81,24 +77,8 @@ fn change(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event
     })
 }
 
-/// A long time between two leaders. The change at its end has the cause.
-fn outage(records: &Records, old: &Leadership, new: &Leadership) -> Option<Event> {
-    let time = old.ending.as_ref()?.time.filter(|lost| new.time - lost >= OUTAGE_SECONDS_MIN)?;
-    let member = records.name(old.leader);
-    let summary = format!("the cluster lost its leader {member}, and had none for {}", duration(new.time - time));
-    let event = Event {
-        time,
-        kind: "outage".to_owned(),
-        severity: Severity::Critical.into(),
-        member,
-        summary,
-        ..Event::default()
-    };
-    (!may_hide_leaders(records, old.term, new.term)).then_some(event)
-}
-
 /// Whether terms were skipped while no majority was recording. Usually their elections have just failed.
-fn may_hide_leaders(records: &Records, old: u64, new: u64) -> bool {
+pub(super) fn may_hide_leaders(records: &Records, old: u64, new: u64) -> bool {
     let covering = records.by_member.keys().filter_map(|id| records.covering(*id, old));
     let running =
         covering.filter(|record| !record.events.iter().any(|it| is_start(it) && (old..=new).contains(&it.term)));

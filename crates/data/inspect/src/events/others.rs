@@ -40,7 +40,9 @@ fn join(all: Vec<&RecordedEvent>) -> Vec<Shared<'_>> {
             Kind::PeerLost | Kind::PeerBack => (Some((Kind::PeerLost, "")), SAME_LINK_SECONDS),
             Kind::AlarmRaised | Kind::AlarmCleared => (Some((Kind::AlarmRaised, event.detail.as_str())), f64::MAX),
             Kind::MemberAdded | Kind::MemberPromoted | Kind::MemberRemoved => (Some((event.kind(), "")), f64::MAX),
-            Kind::MemberUpdated => (Some((Kind::MemberUpdated, event.detail.as_str())), f64::MAX),
+            Kind::MemberUpdated | Kind::Revoked | Kind::Restored => {
+                (Some((event.kind(), event.detail.as_str())), f64::MAX)
+            }
             _ => (None, 0.0),
         };
         let subject = subject.map(|subject| (subject, peer(event)));
@@ -103,7 +105,17 @@ fn describe(records: &Records, Shared { event, members }: &Shared<'_>) -> Option
             Warning,
             format!("the backup began to fail, as {me} reports; the archiver's log has the cause"),
         ),
+        Kind::StateChanged => {
+            let (kind, predicate) = state_change(detail);
+            (kind, Note, format!("{me} {predicate}"))
+        }
+        Kind::Revoked => {
+            let holder = detail.split('/').take(2).collect::<Vec<_>>().join(" ");
+            ("revoked", Note, format!("the certificates of the {holder} were revoked"))
+        }
+        Kind::Restored => ("restored", Warning, format!("{me} started from a backup, at revision {detail}")),
         Kind::Unknown
+        | Kind::State
         | Kind::LeaderKnown
         | Kind::LeaderDown
         | Kind::LeaderSilent
@@ -123,4 +135,18 @@ fn describe(records: &Records, Shared { event, members }: &Shared<'_>) -> Option
         summary,
         ..Event::default()
     })
+}
+
+/// The kind of the event, and what it says about the member.
+fn state_change(detail: &str) -> (&'static str, String) {
+    let (name, value) = detail.split_once('=').map_or((detail, None), |(name, value)| (name, Some(value)));
+    match (name, value) {
+        ("build", Some(build)) => ("upgraded", format!("runs another build, {build}")),
+        ("authorities", Some(ids)) if ids.contains(',') => ("rotated", format!("trusts the authorities {ids}")),
+        ("authorities", Some(id)) => ("rotated", format!("trusts only the authority {id}")),
+        ("authorities", None) => ("rotated", "no longer issues its certificates".to_owned()),
+        (_, None) => ("setting-changed", format!("runs with the default of {name}")),
+        (_, Some(value)) if value.starts_with('#') => ("setting-changed", format!("runs with another {name}")),
+        (_, Some(value)) => ("setting-changed", format!("runs with {name} set to {value}")),
+    }
 }

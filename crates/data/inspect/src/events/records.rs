@@ -37,7 +37,8 @@ pub(super) struct Records {
     pub has_leader: bool,
     /// Whether a majority of the voters has answered.
     pub has_majority: bool,
-    voters: usize,
+    /// The ids of today's voters.
+    pub voters: Vec<u64>,
     names: BTreeMap<u64, String>,
 }
 
@@ -45,7 +46,7 @@ impl Records {
     pub fn of(members: &[MemberSurvey]) -> Records {
         let judged = judged(members.iter().filter_map(|member| member.observation.as_ref()));
         let voters = || members.iter().filter(|member| !member.is_learner);
-        let mut records = Records { voters: voters().count(), ..Records::default() };
+        let mut records = Records { voters: voters().map(|member| member.id).collect(), ..Records::default() };
         records.has_majority = records.is_majority(voters().filter(|member| member.observation.is_some()).count());
         for member in members {
             records.names.insert(member.id, member.name.clone());
@@ -83,7 +84,7 @@ impl Records {
 
     /// Whether so many members are a majority of today's voters.
     pub fn is_majority(&self, count: usize) -> bool {
-        2 * count > self.voters
+        2 * count > self.voters.len()
     }
 
     /// The events of all members, by time.

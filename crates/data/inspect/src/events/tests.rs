@@ -137,6 +137,26 @@ fn an_outage_begins_when_no_majority_has_the_leader() {
 }
 
 #[test]
+fn an_outage_is_found_although_no_member_has_missed_the_leader() {
+    let crash = "30 STARTED_AFTER_CRASH 2 - 10";
+    let pause = "40 PAUSED 2 - 19";
+    for (records, expected) in [
+        ([crash, crash, crash], "10 s: m1, m2 and m3 were down"),
+        ([pause, pause, ""], "19 s: m1 and m2 were paused"),
+        ([pause, crash, MISSING], "9.0 s: m2 was down, m1 was paused"),
+        (["10 STOPPED 2, 50 STARTED 2", crash, ""], "10 s: m2 was down, m1 was stopped"),
+        ([crash, "", ""], ""),
+        ([crash, "19 PAUSED 2 - 10", "45 PAUSED 2 - 10"], ""),
+        (["10 STOPPED 2, 50 STARTED 3", crash, ""], ""),
+        ([crash, crash, "60 MEMBER_REMOVED 2 4 0 m4, 70 MEMBER_REMOVED 2 5 0 m5"], ""),
+    ] {
+        let listed = events(&survey(records), 1000).events.into_iter().filter(|event| event.kind == "outage");
+        let found: String = listed.map(|event| event.summary.replace("the cluster had no quorum for ", "")).collect();
+        assert_eq!(found, expected, "{records:?}");
+    }
+}
+
+#[test]
 fn a_term_that_a_member_has_led_with_another_program_is_not_judged_by_its_record() {
     let follower = "5 LEADER_KNOWN 4 1, 10 LEADER_SILENT 4 1, 12 LEADER_KNOWN 5 2";
     let listed = events(&survey(["20 STARTED_AFTER_CRASH 4", follower, MISSING]), 99).events;

@@ -155,3 +155,18 @@ pub(super) fn shared_keys(members: &[MemberSurvey]) -> Option<Finding> {
         finding("shared-keys", Warning, summary, evidence, (advice, "etcdutl cluster rotate"))
     })
 }
+
+/// How to call a member that has not started. The member list lacks its name, but the members know all hosts.
+pub(crate) fn new_member(members: &[MemberSurvey], member: &MemberSurvey) -> String {
+    let hosts = members.iter().filter_map(identities_of).flat_map(|it| &it.hosts);
+    let mut names: Vec<&str> = hosts.filter_map(|host| host.split('/').nth(1)).collect();
+    names.retain(|name| members.iter().all(|it| it.name != *name));
+    names.sort_unstable();
+    names.dedup();
+
+    let nameless = Vec::from_iter(members.iter().filter(|it| it.name == syntax::hex(it.id)));
+    match (&names[..], &nameless[..]) {
+        ([name], [only]) if only.id == member.id => format!("{name} (member {})", member.name),
+        _ => format!("member {}", member.name),
+    }
+}

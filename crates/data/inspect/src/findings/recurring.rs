@@ -1,4 +1,4 @@
-//! A cause that ends the terms of leaders again and again.
+//! What the events of the last day show: outages, and a cause that ends the terms of leaders again and again.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,27 @@ use proto::quoratepb::finding::Severity::Warning;
 use proto::quoratepb::{Event, Finding};
 
 use super::cluster::{Cluster, finding};
-use crate::events::{Cause, LEADER_CHANGED, events};
-use crate::words::list;
+use crate::events::{Cause, LEADER_CHANGED, events, outages};
+use crate::words::{count, duration, list};
 
 /// The rule examines this span, if the survey has asked for its events.
 pub const REPEATS_SECONDS: u32 = 24 * 60 * 60;
 const REPEATS_MIN: usize = 3;
+/// This is the default timeout of etcdctl, so clients have certainly noticed such an outage.
+const OUTAGE_SECONDS_MIN: f64 = 5.0;
+
+pub(super) fn recent_outages(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let (mut all, now) = outages(cluster.members, REPEATS_SECONDS);
+    all.retain(|outage| !outage.is_intended && outage.seconds() >= OUTAGE_SECONDS_MIN);
+    let Some(longest) = all.iter().max_by(|one, other| one.seconds().total_cmp(&other.seconds())) else {
+        return Vec::new();
+    };
+
+    let summary = format!("the cluster has had {} in the last day", count(all.len() as u64, "outage"));
+    let evidence = format!("{} ago, {}", duration((now - longest.start).max(1.0)), longest.summary);
+    let advice = "Check the power, the machines and the network of these members. This lists what has happened";
+    vec![finding("outage", Warning, summary, evidence, (advice, "etcdctl events --since 24h"))]
+}
 
 pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Finding> {
     let mut by_cause = BTreeMap::<Cause, Vec<Event>>::new();

@@ -67,12 +67,18 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
     raised.into_iter().map(of_alarm).chain(full).collect()
 }
 
-/// The advice for the alarm NOSPACE. It leads to [`DU`].
+/// The advice for the alarm NOSPACE. It leads to [`DU`]. What discards nothing comes first.
 fn freeing_space(newest: Option<&Observation>, is_quorate: bool) -> String {
     // A second compaction at the same revision fails.
     let compact = newest.filter(|it| it.revision > it.compacted).map_or_else(
-        || "The history is compacted".to_owned(),
-        |it| format!("Run `etcdctl compaction {} --physical`, which discards the history of all keys", it.revision),
+        || "The history is compacted already".to_owned(),
+        |it| {
+            format!(
+                "Only if they are well below it, run `etcdctl compaction {} --physical`, which discards the history of \
+                 all keys",
+                it.revision
+            )
+        },
     );
     let then = if is_quorate {
         "The alarm ends once enough is free, unless --auto-disarm-nospace is off. Only if it stays then,"
@@ -80,8 +86,8 @@ fn freeing_space(newest: Option<&Observation>, is_quorate: bool) -> String {
         "Defragment the members that run etcd, and"
     };
     format!(
-        "{compact}. {then} run `etcdctl alarm disarm`. If too little is free, the live keys fill the quota: raise \
-         --quota-backend-bytes, or delete keys and repeat this check. To find the largest prefixes"
+        "If the live keys fill the quota, raise --quota-backend-bytes, or delete keys and repeat this check. {compact}. \
+         {then} run `etcdctl alarm disarm`. First find the size of the live keys"
     )
 }
 

@@ -5,7 +5,7 @@
 //! rejects are accepted: a duration with a unit, a quoted number, an unquoted string that looks like a number, a list
 //! of URLs.
 
-mod paths;
+pub(crate) mod paths;
 mod read;
 mod scalar;
 

@@ -32,6 +32,16 @@ impl Values {
         self.given.contains_key(name)
     }
 
+    /// The flags that differ from their defaults, and matter to a member that has data.
+    pub(crate) fn lasting(&self) -> impl Iterator<Item = (&'static Flag, &Value)> {
+        let is_for_start = |name: &str| {
+            name == "config-file"
+                || ["initial-cluster", "initial-restore", "discovery"].iter().any(|it| name.starts_with(it))
+        };
+        let given = table::FLAGS.iter().filter_map(|flag| Some((flag, self.given.get(flag.name)?)));
+        given.filter(move |(flag, value)| !is_for_start(flag.name) && **value != flag.default_value())
+    }
+
     /// The value given, else the default.
     pub fn get(&self, name: &str) -> Value {
         if let Some(value) = self.given.get(name) {

@@ -143,9 +143,11 @@ impl Config {
             log_targets: targets,
             tracing: tracing::settings(values, records)?,
             name,
+            given: Vec::new(),
             start_fields: Vec::new(),
         };
         config.check()?;
+        config.given = values.lasting().map(|(flag, value)| (flag.name, value.clone())).collect();
         config.start_fields = start_record::fields(&config, values);
         config.add_warnings(values, records);
         Ok(config)

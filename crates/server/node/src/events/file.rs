@@ -8,6 +8,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::time::SystemTime;
 
 /// The writer keeps the file far below this size. The rest of a larger one counts as damaged.
 const READ_BYTES_MAX: u64 = 8 << 20;
@@ -19,6 +20,16 @@ pub struct Contents {
     pub events: Vec<RecordedEvent>,
     /// Events may be missing.
     pub is_damaged: bool,
+}
+
+/// When the member that has written the file was last running.
+pub fn last_seen(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|found| found.modified()).ok()
+}
+
+/// Sets [`last_seen`] to now. That writes no data, and waits for no disk.
+pub fn touch(path: &Path) -> io::Result<()> {
+    File::open(path)?.set_modified(SystemTime::now())
 }
 
 /// A missing file has no events.

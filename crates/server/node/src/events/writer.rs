@@ -1,9 +1,9 @@
-//! The thread that loads the events of earlier runs, and saves new ones. It sleeps while nothing happens.
+//! The thread that loads the events of earlier runs, and saves new ones. It also leaves a sign of life.
 //!
 //! It is not in the member's group of threads, because a shutdown waits for those, and this one may hang on the disk.
 
 use super::file::{self, Contents};
-use super::{EVENTS_PER_KIND_MAX, Kind, Recorder, State};
+use super::{EVENTS_PER_KIND_MAX, Kind, Recorder, State, whole_milliseconds};
 use disk::OsDisk;
 use member::boot::dirs::EVENTS;
 use member::migration::DATABASE;
@@ -12,10 +12,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// How long the end of a member waits until its last events are written. No sync is involved.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
+/// The beginning of an outage of all members is known with this precision.
+const TOUCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The file is rewritten when it has this many lines that the recorder has dropped.
 const SURPLUS_LINES_MAX: usize = 5000;
 
@@ -80,12 +82,19 @@ fn drive(recorder: &Recorder, path: &Path, created: &dyn Fn()) {
     }
     // The number of lines in the file, unless it must be replaced.
     let mut lines = (!contents.is_damaged).then_some(contents.events.len());
-    add_earlier_runs(recorder, contents);
+    add_earlier_runs(recorder, contents, file::last_seen(path));
 
     let mut is_failing = false;
     loop {
         let mut state = recorder.state.lock();
-        recorder.changed.wait_while(&mut state, |it| it.unsaved == 0 && !it.is_closed);
+        recorder.changed.wait_while_for(&mut state, |it| it.unsaved == 0 && !it.is_closed, TOUCH_INTERVAL);
+        if state.unsaved == 0 && !state.is_closed {
+            drop(state);
+            // A failure only makes an outage look longer.
+            let _ = file::touch(path);
+            continue;
+        }
+
         let unsaved = std::mem::take(&mut state.unsaved);
         if unsaved == 0 {
             state.is_finished = true;
@@ -117,7 +126,7 @@ fn drive(recorder: &Recorder, path: &Path, created: &dyn Fn()) {
 }
 
 /// Puts the events of the file before those of this run, and marks the start if the last run has no recorded end.
-fn add_earlier_runs(recorder: &Recorder, contents: Contents) {
+fn add_earlier_runs(recorder: &Recorder, contents: Contents, last_seen: Option<SystemTime>) {
     let is_start = |kind| matches!(kind, Kind::Started | Kind::StartedAfterCrash);
     let mut kinds = contents.events.iter().map(RecordedEvent::kind);
     let last = kinds.rfind(|kind| is_start(*kind) || matches!(kind, Kind::Stopped | Kind::Halted));
@@ -129,9 +138,13 @@ fn add_earlier_runs(recorder: &Recorder, contents: Contents) {
     let mut state = recorder.state.lock();
     let mut this_run = std::mem::replace(&mut state.events, earlier.events);
     if has_crashed {
+        let seen = last_seen.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+        let absence = seen.map(|seen| Duration::from_secs_f64(this_run[0].time).saturating_sub(seen));
+        this_run[0].seconds = whole_milliseconds(absence.unwrap_or_default());
         this_run[0].set_kind(Kind::StartedAfterCrash);
     }
     this_run.into_iter().for_each(|event| state.push(event));
+    state.is_loaded = true;
 }
 
 #[cfg(test)]

@@ -100,6 +100,10 @@ impl Wiring {
         let stopping = Arc::new(AtomicBool::new(false));
         let (roster_changed, roster_changes) = watch::channel(0);
         let events = Arc::new(Recorder::new(options.settings.member_id, core.status().term));
+        if view.lineage().is_restored() && view.lineage().id().is_none() {
+            events.add(events::Event::new(events::Kind::Restored).with_detail(view.revision().to_string()));
+        }
+
         Wiring {
             inbox: Arc::default(),
             waiters: Arc::default(),

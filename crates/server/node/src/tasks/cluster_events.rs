@@ -1,4 +1,4 @@
-//! Records the changes of the members and of the alarms.
+//! Records the changes of the members and of the alarms, and the revocations.
 
 use crate::events::{Event, Kind};
 use crate::handle::Handle;
@@ -7,6 +7,27 @@ use store::roster::{Member, Roster};
 
 /// Runs until the member stops. Start it when the member has caught up, or old changes get today's time.
 pub async fn record_cluster_events(handle: Handle) {
+    tokio::select! {
+        () = record_members(&handle) => {}
+        () = record_revocations(&handle) => {}
+    }
+}
+
+async fn record_revocations(handle: &Handle) {
+    let register = &handle.settings().certificates;
+    let mut changes = register.changes();
+
+    let mut known = register.ledger();
+    while changes.changed().await.is_ok() {
+        let ledger = register.ledger();
+        for holder in ledger.revocations().filter(|holder| !known.is_revoked(holder)) {
+            handle.events().add(Event::new(Kind::Revoked).with_detail(holder.to_string()));
+        }
+        known = ledger;
+    }
+}
+
+async fn record_members(handle: &Handle) {
     let mut changes = handle.roster_changes();
     // A View would keep old keys in memory.
     let read = || {

@@ -1,14 +1,16 @@
-//! The monitor thread: records pauses of the process, slow and full disks, and lost peers.
+//! The monitor thread: records pauses of the process, slow and full disks, lost peers, and changed settings.
 //!
 //! It takes no lock that is held during I/O. If it wakes late, the whole process has therefore not run.
 
 use crate::events::{Event, Kind};
 use crate::handle::Handle;
 use member::ids::MemberId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+/// This much of an id tells the authorities of a cluster apart.
+const AUTHORITY_DIGITS: usize = 8;
 /// A wait for the disk is recorded when it ends, or else when it reaches this length.
 const HUNG: Duration = Duration::from_secs(5);
 /// A disk that stays slow is recorded at this interval, unless it gets twice as slow.
@@ -21,6 +23,7 @@ pub fn drive(handle: &Handle, stop: &Receiver<()>) {
     let mut disks = [Kind::SlowLog, Kind::SlowStore].map(|kind| (kind, Waits::default()));
     let mut is_full = false;
     let mut lost = BTreeSet::new();
+    let mut authorities = None;
 
     let mut woken = Instant::now();
     while stop.recv_timeout(tick) == Err(RecvTimeoutError::Timeout) {
@@ -43,6 +46,38 @@ pub fn drive(handle: &Handle, stop: &Receiver<()>) {
             handle.events().add(Event::new(if is_full { Kind::DiskFull } else { Kind::DiskFreed }));
         }
         record_links(handle, &mut lost);
+        record_state(handle, &mut authorities);
+    }
+}
+
+/// Only the authorities change while a member runs. `recorded` has those of the last call that had an effect.
+fn record_state(handle: &Handle, recorded: &mut Option<Vec<String>>) {
+    let authorities = handle.settings().own_identity.lock().client_authorities.clone();
+    if recorded.as_ref() == Some(&authorities) {
+        return;
+    }
+
+    let settings = handle.settings();
+    let mut values: BTreeMap<_, _> = settings.given.iter().map(|(name, value)| (*name, disclosed(value))).collect();
+    values.insert("build", settings.build.clone());
+    if !authorities.is_empty() {
+        let ids = authorities.iter().map(|id| &id[..id.len().min(AUTHORITY_DIGITS)]);
+        values.insert("authorities", ids.collect::<Vec<_>>().join(","));
+    }
+
+    if handle.events().add_state(&values) {
+        *recorded = Some(authorities);
+    }
+}
+
+/// Every user may read the events, so a value that is no number, period or switch becomes `#` and a checksum.
+fn disclosed(value: &str) -> String {
+    let is_amount = value.starts_with(|first: char| first.is_ascii_digit() || first == '-')
+        && value.chars().all(|letter| letter.is_ascii_digit() || "-.dhmosuwy".contains(letter));
+    if is_amount || ["true", "false"].contains(&value) {
+        value.to_owned()
+    } else {
+        format!("#{:08x}", crc32c::crc32c(value.as_bytes()))
     }
 }
 

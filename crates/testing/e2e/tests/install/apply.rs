@@ -2,16 +2,18 @@
 //!
 //! The commands of the guides run as they are printed.
 
+mod adoption;
 mod checkouts;
 mod hosts;
 mod interruptions;
+mod layouts;
 mod recovery;
 mod routine;
 mod upgrades;
 
 use crate::network::Host;
 use crate::system::System;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
@@ -114,6 +116,13 @@ impl Site {
 
     /// Asserts that no write of the application fails while `work` is done, and that all are there afterwards.
     fn under_load<T>(&mut self, work: impl FnOnce(&mut Site) -> T) -> T {
+        let result = self.with_writes(work);
+        assert_eq!(self.operator.run("cat load/failed"), "");
+        result
+    }
+
+    /// Asserts that all writes are there which the application has had acknowledged during `work`.
+    fn with_writes<T>(&mut self, work: impl FnOnce(&mut Site) -> T) -> T {
         fs::write(self.operator.path("/root/load.sh"), LOAD).unwrap();
         self.operator.run(
             "mkdir -p load; rm -f load/*; echo '. cluster/app/env' >load/env; systemd-run --unit load sh /root/load.sh",
@@ -124,11 +133,10 @@ impl Site {
         self.operator.run("touch load/stop");
         poll(|| self.operator.try_run("systemctl is-active load"), |output| !output.status.success());
 
-        assert_eq!(self.operator.run("cat load/failed"), "");
-        let stored = self.admin(
-            "etcdctl get /app/load/ --prefix --keys-only | grep -c .; etcdctl del /app/load/ --prefix >/dev/null",
-        );
-        assert_eq!(stored, self.operator.run("grep -c . load/done"));
+        let stored = self.admin("etcdctl get /app/load/ --prefix --keys-only; etcdctl del /app/load/ --prefix");
+        let stored: BTreeSet<&str> = stored.lines().filter_map(|key| key.strip_prefix("/app/load/")).collect();
+        let done = self.operator.run("cat load/done");
+        assert_eq!(done.lines().find(|number| !stored.contains(number)), None, "an acknowledged write is lost");
         result
     }
 }

@@ -157,9 +157,10 @@ impl Setup {
         until(&format!("doctor does not find {code}"), is_gone).await;
     }
 
-    /// Waits until `doctor --production` finds nothing but what a busy machine and `--archive backup` cause.
+    /// Waits until `doctor --production` finds nothing but past outages, and what a busy machine and `--archive backup`
+    /// cause.
     async fn expect_no_finding(&self) {
-        let is_expected = |code: &str| code.starts_with("slow-") || archiver::RISKS.contains(&code);
+        let is_expected = |code: &str| code.starts_with("slow-") || code == "outage" || archiver::RISKS.contains(&code);
         until("doctor has no finding", async || {
             let findings = self.findings("--production").await?;
             findings.iter().all(|it| it["code"].as_str().is_some_and(is_expected)).then_some(())

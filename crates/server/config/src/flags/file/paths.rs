@@ -25,6 +25,12 @@ pub(super) fn resolve(values: &mut Values, path: &str) -> Result<(), String> {
     }
     let file = std::path::absolute(path).map_err(|error| format!("cannot find the folder of the file: {error}"))?;
     let folder = file.parent().and_then(Path::to_str).ok_or("the path of the file's folder is not UTF-8")?;
+    make_absolute(values, folder);
+    Ok(())
+}
+
+/// Lets all relative paths start at `folder`.
+pub(crate) fn make_absolute(values: &mut Values, folder: &str) {
     let absolute = |text: &str| match text.is_empty()
         || text.starts_with('/')
         || ["s3:", "gs:", "az:"].iter().any(|it| text.starts_with(it))
@@ -52,7 +58,6 @@ pub(super) fn resolve(values: &mut Values, path: &str) -> Result<(), String> {
             _ => {}
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -90,6 +90,27 @@ async fn doctor_reports_a_cause_that_repeats() {
 }
 
 #[tokio::test]
+async fn a_loss_of_all_members_is_an_outage_and_a_changed_setting_is_listed() {
+    let (mut cluster, files) = secured("events-outage", vec![our_program(); 3], &[]).await;
+    for member in &cluster.members {
+        until("the settings are recorded", async || record(member).contains("\tbuild=").then_some(())).await;
+    }
+
+    cluster.crash_all();
+    // The length of the outage is the input.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    cluster.members[0].arguments.extend(["--max-txn-ops=200", "--host-whitelist=secret,127.0.0.1"].map(str::to_owned));
+    cluster.start_all();
+    cluster.leader().await;
+
+    let operator = Operator::at(&cluster.members[0], &files, Style::Password);
+    let finding = operator.finding("outage", "m1, m2 and m3 were down").await;
+    let changes = ["m1 runs with max-txn-ops set to 200", "m1 runs with another host-whitelist"];
+    operator.follow(&finding, "events").await.expect(0, &["the cluster had no quorum for"]).expect(0, &changes);
+    assert!(!record(&cluster.members[0]).contains("secret"));
+}
+
+#[tokio::test]
 async fn any_user_gets_the_events_without_a_quorum_and_they_have_no_secret() {
     let mut cluster = Cluster::start("events-users", 3, &["--bcrypt-cost=4"]).await;
     cluster.make_leader(0).await;

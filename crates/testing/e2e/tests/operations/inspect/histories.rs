@@ -151,7 +151,10 @@ async fn the_older_history_can_be_kept() {
     survivor.flags(&[advised(&keep_old, "FLAGS").trim_start_matches("etcd FLAGS ")]);
     survivor.start();
     testkit::appears(&survivor.client(), "shared").await;
-    etcdctl(survivor, &format!("doctor {PATIENT}")).await.expect(0, &["No findings."]);
+
+    // The cluster was down for as long as these steps took.
+    let report = etcdctl(survivor, &format!("doctor -w json {PATIENT}")).await.expect(0, &[]).json();
+    assert!(report["findings"].as_array().expect("a list").iter().all(|it| it["code"] == "outage"), "{report}");
 }
 
 #[tokio::test]

@@ -130,10 +130,12 @@ impl Operator {
         until(&format!("doctor finds {code} with {words:?}"), find).await
     }
 
-    /// Waits until no finding has this code. An empty code stands for all but those that a busy machine causes.
+    /// Waits until no finding has this code. An empty code stands for all but those that a busy machine causes, and the
+    /// one about past outages, which lasts a day.
     pub async fn ended(&self, code: &str) {
         let is_gone = async || {
-            self.findings().await?.iter().all(|it| !it.starts_with(code) || it.starts_with("slow-")).then_some(())
+            let is_exempt = |it: &String| it.starts_with("slow-") || it.starts_with("outage:");
+            self.findings().await?.iter().all(|it| !it.starts_with(code) || is_exempt(it)).then_some(())
         };
         until(&format!("the finding {code} ends"), is_gone).await;
     }
