@@ -15,7 +15,7 @@ use crate::host::{certificate_name, check_name};
 use crate::login::Login;
 use crate::port::Port;
 use crate::settings::Settings;
-use crate::shared::{OWN_DIRECTORY, Shared};
+use crate::shared::{OWN_DIRECTORY, RESTORED, Shared};
 use crate::{issue, texts, update};
 
 /// The settings with these beginnings describe a host and not a choice, so they are only in the member's folder.
@@ -58,7 +58,9 @@ pub fn adopt(output: &Path, cluster_id: u64, members: &[Adopted], login: &Login)
     };
 
     let mut shared = members[0].settings.clone();
-    shared.retain(|name, value| !is_of_host(name) && members.iter().all(|it| it.settings.get(name) == Some(value)));
+    shared.retain(|name, value| {
+        !is_of_host(name, value) && members.iter().all(|it| it.settings.get(name) == Some(value))
+    });
     let common = common(&adoption, &shared, members);
 
     files::create_folder(output, || {
@@ -76,8 +78,10 @@ pub fn adopt(output: &Path, cluster_id: u64, members: &[Adopted], login: &Login)
     })
 }
 
-fn is_of_host(name: &str) -> bool {
-    OF_HOST.iter().any(|start| name.starts_with(start))
+/// The other settings go into files for Git, which must have no password.
+fn is_of_host(name: &str, value: &Value) -> bool {
+    let has_login = name == "archive-args" && ["--user", "--password"].iter().any(|it| value.to_string().contains(it));
+    has_login || OF_HOST.iter().any(|start| name.starts_with(start))
 }
 
 fn check_names(members: &[Adopted]) -> Result<()> {
@@ -149,8 +153,9 @@ fn common(adoption: &Adoption, shared: &Values, members: &[Adopted]) -> String {
 fn write_member(admin: &Admin, adopted: &Adopted, shared: &Values, initial_cluster: &str) -> Result<String> {
     let Adopted { member, unit, variables, names, .. } = adopted;
     let folder = admin.path.with_file_name(&member.name);
-    let (mut of_host, mut own): (Values, Values) =
-        adopted.settings.clone().into_iter().partition(|(name, _)| is_of_host(name));
+    let (mut of_host, mut own): (Values, Values) = adopted.settings.clone().into_iter().partition(|(name, value)| {
+        is_of_host(name, value) || (RESTORED.contains(&name.as_str()) && !shared.contains_key(name))
+    });
 
     own.retain(|name, _| !shared.contains_key(name));
     if !own.is_empty() {

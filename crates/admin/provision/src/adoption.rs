@@ -12,7 +12,7 @@ use tls::Issuer;
 
 use crate::admin::{Admin, issuer_file, write_authority};
 use crate::error::{Error, Result};
-use crate::files::{self, PUBLIC};
+use crate::files::{self, SECRET};
 use crate::host::Host;
 use crate::port::Port;
 use crate::settings::Settings;
@@ -61,7 +61,7 @@ impl Adoption {
 
     pub(crate) fn write(&self, admin: &Path) -> Result<()> {
         let text = serde_json::to_string_pretty(self).expect("all keys are strings");
-        files::write(&admin.join(FILE), &format!("{text}\n"), PUBLIC)
+        files::write(&admin.join(FILE), &format!("{text}\n"), SECRET)
     }
 
     fn port(&self, port: Port) -> Option<&Secured> {

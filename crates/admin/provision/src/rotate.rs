@@ -128,6 +128,11 @@ fn check_begin(admin: &Admin, running: Option<&Running>) -> Result<()> {
     if !of_etcd.is_empty() {
         return Err(Error::MembersOfEtcd(of_etcd));
     }
+    let identities = running.iter().flat_map(|it| &it.survey).filter_map(inspect::identities_of);
+    if admin.adoption.is_some() && identities.into_iter().any(|it| it.host.is_empty()) {
+        let reason = "a member still has the certificates from before the adoption. Run `etcdutl cluster apply` first";
+        return Err(Error::NotRotated(reason.to_owned()));
+    }
     if has_other_rotation(admin, running)? {
         return Err(Error::Outdated(admin.path.clone()));
     }

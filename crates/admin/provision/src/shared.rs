@@ -19,6 +19,17 @@ use crate::variables::variables;
 pub const VARIABLES_FILE: &str = "archive.env";
 /// The directory of the admin folder in which `NAME.yaml` has the settings of one member.
 pub(crate) const OWN_DIRECTORY: &str = "members";
+/// A restore chooses these settings anew, so such a file must not have them.
+pub(crate) const RESTORED: [&str; 8] = [
+    "name",
+    "data-dir",
+    "wal-dir",
+    "initial-advertise-peer-urls",
+    "advertise-client-urls",
+    "archive-location",
+    "begin-anew",
+    "force-new-cluster",
+];
 /// The file of a member's folder with the common settings that it has got.
 pub(crate) const BASE_FILE: &str = ".common.yaml";
 /// These lines enclose the copy of [`VARIABLES_FILE`] in `etcd.default`.
@@ -81,7 +92,15 @@ impl Shared {
     /// The settings that the operator has chosen only for the member in `folder`.
     fn chosen(&self, folder: &Path) -> Result<Settings> {
         let file = self.members.join(folder.file_name().unwrap_or_default()).with_added_extension("yaml");
-        if file.exists() { Settings::read(&file) } else { Settings::parse(&file, String::new()) }
+        let chosen = if file.exists() { Settings::read(&file) } else { Settings::parse(&file, String::new()) }?;
+
+        match RESTORED.into_iter().find(|name| chosen.value(name).is_some()) {
+            None => Ok(chosen),
+            Some(name) => {
+                let reason = format!("{name} would also apply after a restore; set it in the member's etcd.yaml");
+                Err(Error::Yaml { path: file, reason })
+            }
+        }
     }
 
     /// The common settings that a folder has got. Older folders have no record of them, and began with the defaults.
@@ -197,6 +216,9 @@ mod tests {
             files::write(&root.path().join("m1.yaml"), chosen, PUBLIC).unwrap();
             assert_eq!(shared.update(&folder, &|warning| panic!("{warning}")).unwrap().text(), expected);
         }
+
+        files::write(&root.path().join("m1.yaml"), "data-dir: /old\n", PUBLIC).unwrap();
+        assert!(shared.update(&folder, &drop).unwrap_err().to_string().contains("after a restore"));
     }
 
     /// The member's settings and the number of warnings, in a folder that has got `base`.

@@ -250,12 +250,12 @@ impl Run<'_, '_> {
     }
 
     fn commit(&mut self, change: &Change, otherwise: &str) -> Result<()> {
-        self.call::<()>(change.host, Request::Commit)?;
-        let what = match change.switch {
-            Some(Switch::Forth) => "switched",
-            Some(Switch::Back) => "returned to its former unit",
-            None => otherwise,
+        let (request, what) = match change.switch {
+            Some(Switch::Forth) => (Request::Commit, "switched"),
+            Some(Switch::Back) => (Request::ForgetFormer, "returned to its former unit"),
+            None => (Request::Commit, otherwise),
         };
+        self.call::<()>(change.host, request)?;
         self.done(change.host, what);
         Ok(())
     }
@@ -444,7 +444,7 @@ impl Run<'_, '_> {
         self.progress(change.host, "trying it as a client");
         let deadline = Instant::now() + SERVICE_TIMEOUT.min(self.wait);
         loop {
-            let reason = self.refusal(change.host, applications)?;
+            let reason = self.refusal(change.host, applications).or_else(|| self.silence(change))?;
             if Instant::now() >= deadline {
                 return Some(Absence { host: change.host, reason });
             }
@@ -461,6 +461,19 @@ impl Run<'_, '_> {
             let error = self.rollout.admits(number, folder).err()?;
             Some(format!("no longer admits the application {} ({error})", folder.holder.name))
         })
+    }
+
+    /// A switched member must answer at its peer port, where later runs ask it.
+    fn silence(&mut self, change: &Change) -> Option<String> {
+        if change.switch != Some(Switch::Forth) {
+            return None;
+        }
+
+        let error = match self.rollout.survey_through(change.host) {
+            Ok(health) => health.at(&change.peer_url).filter(|it| it.observation.is_none())?.error.clone(),
+            Err(error) => error.to_string(),
+        };
+        Some(format!("does not answer at its peer URL ({error})"))
     }
 
     /// What a member that runs still lacks.
@@ -522,7 +535,12 @@ impl Run<'_, '_> {
         let situation = &self.rollout.situation;
         let needs_quorum = !situation.is_local || situation.quorum().is_some();
         Ok(match self.await_return(&started, needs_quorum)? {
-            None => format!("{outcome}The cluster runs again. Correct the cause, and repeat this command"),
+            None => {
+                for change in reverted.iter().filter(|change| change.switch.is_some()) {
+                    self.call::<()>(change.host, Request::ForgetFormer)?;
+                }
+                format!("{outcome}The cluster runs again. Correct the cause, and repeat this command")
+            }
             Some(Absence { host, reason }) => {
                 format!("{outcome}Even so, {} {reason}; read `journalctl -u etcd` on its host", self.host(host).name)
             }

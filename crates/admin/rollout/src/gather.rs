@@ -16,7 +16,7 @@ use crate::link::Link;
 use crate::payload::Payload;
 use crate::plan::Plan;
 use crate::situation::{Decisions, Found, Host, Presence, Role, Situation, Unlinked, Wanted};
-use crate::wire::{Facts, Request, UnitState};
+use crate::wire::{Facts, Process, Request, UnitState};
 use crate::{Report, wanted};
 
 /// An election or a start in progress must not be taken for a lost quorum.
@@ -229,10 +229,7 @@ impl<'a> Rollout<'a> {
 
         let mut best: Option<Health> = None;
         for &number in hosts {
-            let Ok(encoded) = self.link(number).call::<Vec<u8>>(&Request::Survey) else { continue };
-            let Ok(survey) = SurveyResponse::decode(&encoded[..]) else { continue };
-
-            let health = Health::new(survey.members);
+            let Ok(health) = self.survey_through(number) else { continue };
             if health.has_quorum() {
                 return Some(health);
             }
@@ -241,6 +238,13 @@ impl<'a> Rollout<'a> {
             }
         }
         best
+    }
+
+    /// The members as one host sees them at their peer ports.
+    pub(crate) fn survey_through(&mut self, number: usize) -> Result<Health> {
+        let encoded: Vec<u8> = self.link(number).call(&Request::Survey)?;
+        let survey = SurveyResponse::decode(&encoded[..]).map_err(|error| Error::Failed(error.to_string()))?;
+        Ok(Health::new(survey.members))
     }
 
     pub(crate) fn link(&mut self, number: usize) -> &mut Link {
@@ -389,8 +393,16 @@ fn examine(host: &Host, link: &mut Link, payload: &Payload, token: &str) -> Resu
     let earlier = host.found.as_ref().ok().and_then(|found| found.offer.clone());
     let offer = if earlier.is_none() && host.wanted().is_some() { Some(link.offer(payload)?) } else { earlier };
 
-    let is_switched = facts.record.token == token && !facts.record.files.is_empty();
-    let is_pending = host.wanted().is_some_and(|wanted| wanted.adopted.is_some()) && !is_switched;
-    let process = if is_pending { link.call(&Request::Discover)? } else { None };
+    let has_begun = facts.former.as_ref().is_some_and(|former| former.token == token);
+    let is_installed = facts.member.as_ref().is_some_and(|member| member.token.as_deref() == Some(token));
+    let is_switched = (facts.record.token == token && !facts.record.files.is_empty()) || (is_installed && !has_begun);
+    let (Some(adopted), false) = (host.wanted().and_then(|wanted| wanted.adopted.as_ref()), is_switched) else {
+        return Ok(Found { facts, clock_offset, offer, ..Found::default() });
+    };
+
+    // A host that was reinstalled has nothing to switch.
+    let process: Option<Process> = link.call(&Request::Discover)?;
+    let data = adopted.get("data-dir").and_then(|path| path.as_str()).unwrap_or_default();
+    let is_pending = has_begun || process.is_some() || link.call(&Request::HasData(data.into()))?;
     Ok(Found { facts, clock_offset, offer, is_pending, process, ..Found::default() })
 }

@@ -1,6 +1,7 @@
 //! The program on a host. It runs as root, answers requests one after the other, and decides nothing.
 
 mod account;
+mod aside;
 mod check;
 mod data;
 mod discover;
@@ -115,6 +116,7 @@ impl Machine {
                 self.discovered = config;
                 json(Ok(process))
             }
+            Request::HasData(directory) => json(Ok(directory.join("member").exists())),
             Request::OfferSelf { digest } => {
                 self.offered = program::Offered::own(&digest)?;
                 json(Ok(self.offered.as_ref().map(|offered| &offered.offer)))
@@ -169,6 +171,7 @@ impl Machine {
                 json(takeover::restart())
             }
             Request::TakeOver(former) => json(takeover::take_over(former)),
+            Request::ForgetFormer => json(record::forget_former()),
             Request::Pause => json(takeover::pause()),
             Request::HandBack { location } => {
                 self.discovered = self.config();

@@ -108,8 +108,8 @@ impl Rollout<'_> {
         check_known(situation, &situation.decisions.lost)?;
         if let Some(host) = situation.hosts.iter().find(|host| host.is_pending()) {
             return Err(Error::Failed(format!(
-                "{} is not switched to Quorate, so its data cannot be copied. Bring the other members back, or run \
-                 `etcdutl cluster restore` with a snapshot, such as admin/before-switch-TIME.db",
+                "{} is not switched to Quorate, so its data cannot be examined. Bring the other members back, or see \
+                 \"The majority is lost\" in the manual",
                 host.title()
             )));
         }

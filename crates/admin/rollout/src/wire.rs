@@ -42,14 +42,18 @@ pub enum Request {
     Relay { is_first: bool, bytes: String },
     /// `Option<Process>`: finds a member that systemd runs in any unit. Later requests are about it, until `Restart`.
     Discover,
-    /// Moves the files of the former unit out of the way of `Install`, and records them. Its member keeps running.
+    /// `bool`: whether this directory has the data of a member.
+    HasData(PathBuf),
+    /// Records the former unit, and keeps the files that `Install` replaces. Its member keeps running.
     TakeOver(Former),
     /// Stops the member in either unit, until the next start or boot.
     Pause,
     /// Stops the member, and gives its data and its files back to the former unit.
     HandBack { location: PathBuf },
-    /// [`UnitStatus`]: starts the former unit, and forgets the takeover.
+    /// [`UnitStatus`]: starts the former unit.
     StartFormer,
+    /// Ends a return.
+    ForgetFormer,
     /// `Option<Offer>`: offers the answering program for installation, if it has this digest.
     OfferSelf { digest: String },
     /// [`Offer`]: offers the program or the package that follows.
@@ -133,9 +137,9 @@ pub struct Facts {
     pub record: Record,
     #[serde(default)]
     pub former: Option<Former>,
-    /// Whether the program of that unit is still what it was.
+    /// A file that this unit needs, and that is gone or replaced.
     #[serde(default)]
-    pub has_former_program: bool,
+    pub lost_by_former: Option<PathBuf>,
 }
 
 /// A member that no run has installed.
@@ -172,6 +176,8 @@ pub struct Former {
     pub release: Option<String>,
     pub data_dir: PathBuf,
     pub wal_dir: Option<PathBuf>,
+    /// Its certificates and keys.
+    pub needed: Vec<PathBuf>,
     /// The paths that an installation replaces, each with its new name if it existed.
     pub moved: Vec<(PathBuf, Option<PathBuf>)>,
 }

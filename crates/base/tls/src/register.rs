@@ -141,6 +141,9 @@ impl Register {
             Err(Refusal::Revoked { certificate, serial: presented.serial.clone() })
         } else if (holder.kind, remote) == (HolderKind::Host, Remote::Client) {
             Err(Refusal::Purpose { certificate, purpose: "client" })
+        } else if (holder.kind, remote) == (HolderKind::Client, Remote::Peer) {
+            // An adopted cluster may have one authority for both ports.
+            Err(Refusal::Purpose { certificate, purpose: "peer" })
         } else {
             Ok(())
         }

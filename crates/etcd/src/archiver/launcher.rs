@@ -1,6 +1,6 @@
 //! Starts the archiver's process, and gives it access to this member.
 //!
-//! In a cluster of `etcdutl cluster init`, no file may give that access. Each process gets a unix socket in the abstract
+//! It needs no file for that. Unless it has credentials of its own, each process gets a unix socket in the abstract
 //! namespace, which has no path and vanishes with the member. Anyone can connect there, so both ends check the other's pid.
 
 use super::arguments::{self, is_given};
@@ -33,9 +33,7 @@ pub(super) struct Process {
 
 impl Launcher {
     pub(super) fn new(config: &Config, location: &str, edge: &Arc<Edge>) -> Launcher {
-        let clients = &config.security.clients;
-        let has_own_access = is_given(config, "cert") || (has_login(config) && !clients.requires_certificates());
-        let edge = (clients.issuer.is_some() && !has_own_access).then(|| edge.clone());
+        let edge = (!has_own_access(config)).then(|| edge.clone());
         Launcher { command: command(config, location), edge }
     }
 
@@ -63,6 +61,18 @@ async fn listen(listener: Listener, pid: u32, edge: Arc<Edge>, handle: Handle) {
             tracing::warn!(%error, "cannot move the archiver's connection to an edge thread");
         }
     }
+}
+
+/// Whether the operator has told the archiver how to use the client port.
+fn has_own_access(config: &Config) -> bool {
+    let clients = &config.security.clients;
+    if clients.issuer.is_some() {
+        return is_given(config, "cert") || (has_login(config) && !clients.requires_certificates());
+    }
+
+    let is_set = |flag: &str| std::env::var_os(format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))).is_some();
+    is_given(config, "endpoints")
+        || ["cert", "cacert", "user", "auth-jwt-token"].into_iter().any(|flag| is_given(config, flag) || is_set(flag))
 }
 
 fn has_login(config: &Config) -> bool {

@@ -1,5 +1,6 @@
 //! Finds what would keep a member from running: its settings, its ports, its disk and its archive.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
@@ -9,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use archive::{Credentials, LocalDirectory, Location};
-use config::Config;
+use config::{Config, Side};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use syntax::Url;
 use syntax::go::size::si;
@@ -69,6 +70,7 @@ pub fn all(
         space_error: space_error(&data, data_bytes + FREE_BYTES_MIN),
     };
 
+    checked.errors.extend(current.into_iter().flat_map(|current| changed_trust(location, files, current, &config)));
     if config.max_request_bytes < REQUEST_BYTES_MIN {
         let bytes = config.max_request_bytes;
         checked.errors.push(format!("requests of more than {bytes} bytes would be refused. Set max-request-bytes to at least {REQUEST_BYTES_MIN}"));
@@ -126,8 +128,27 @@ fn missing_files(location: &Path, config: &Config) -> Vec<String> {
     });
 
     let missing = read.filter(|path| path.is_absolute() && !path.starts_with(location) && !path.exists());
-    let missing = std::collections::BTreeSet::from_iter(missing).into_iter();
+    let missing = BTreeSet::from_iter(missing).into_iter();
     missing.map(|path| format!("its settings name {}, which does not exist there", path.display())).collect()
+}
+
+/// A member that takes its authorities from its folder for the first time must trust the same ones as before.
+fn changed_trust(location: &Path, files: &Files, current: &Config, new: &Config) -> Vec<String> {
+    let ids = |text: &[u8]| BTreeSet::from_iter(tls::authority_ids(text));
+    let compare = |(current, new): (&Side, &Side)| {
+        let old = current.authorities.as_ref().filter(|path| !path.starts_with(location))?;
+        let name = new.authorities.as_ref()?.strip_prefix(location).ok()?.to_str()?;
+        (ids(&std::fs::read(old).ok()?) != ids(files.get(name)?.as_bytes())).then(|| {
+            format!(
+                "{} has other authorities than its folder. Copy the right ones to admin/{name} and to that file, and \
+                 run `etcdutl cluster renew`",
+                old.display()
+            )
+        })
+    };
+
+    let [current, new] = [current, new].map(|config| [&config.security.peers, &config.security.clients]);
+    current.into_iter().zip(new).filter_map(compare).collect()
 }
 
 /// Why the member would not start on the data of etcd.

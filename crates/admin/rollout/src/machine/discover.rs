@@ -82,7 +82,10 @@ fn examine(process: &Path) -> Result<(Process, Config)> {
 
     let name = unit_of(process).ok_or_else(|| Error::Failed("its etcd has just exited".to_owned()))?;
     let unit = Unit::named(&name)?;
+    let sides = [&config.security.peers, &config.security.clients];
+    let needed = sides.iter().flat_map(|side| [&side.certificate, &side.key, &side.authorities]).flatten();
     let former = Former {
+        needed: needed.map(|path| directory.join(path)).collect(),
         was_enabled: unit.is_enabled(),
         unit: name,
         program: path.clone(),
@@ -97,7 +100,6 @@ fn examine(process: &Path) -> Result<(Process, Config)> {
     let (text, dropped) = unit_text::replacing(&old, &former, &user_of(process)?, program);
     let (settings, omitted) = config.as_file(&directory.to_string_lossy());
 
-    let sides = [&config.security.peers, &config.security.clients];
     let trusted = |side: &Side| side.authorities.as_ref().and_then(|file| fs::read(directory.join(file)).ok());
     let store = config.archive_location.as_deref();
     let mut found = Process {

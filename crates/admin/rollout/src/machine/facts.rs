@@ -50,7 +50,6 @@ pub fn gather(location: &Path, names: &BTreeSet<String>) -> Result<Facts> {
     let member = found.map(|folder| installed(folder, names, &record)).transpose()?;
 
     let former = record::former()?;
-    let is_unchanged = |it: &Former| it.program.is_file() && program::is_quorate(&it.program) == it.release.is_none();
 
     let program_path = unit.program();
     Ok(Facts {
@@ -61,7 +60,7 @@ pub fn gather(location: &Path, names: &BTreeSet<String>) -> Result<Facts> {
         foreign_command: unit.foreign_command(&program_path),
         is_exposed_to_purge: purge::is_exposed(),
         can_relay: true,
-        has_former_program: former.as_ref().is_some_and(is_unchanged),
+        lost_by_former: former.as_ref().and_then(|former| lost_by(former, &record)),
         former,
         program_path,
         running: unit.running_program().and_then(|path| files::digest(&path).ok()),
@@ -69,6 +68,20 @@ pub fn gather(location: &Path, names: &BTreeSet<String>) -> Result<Facts> {
         record,
         time: inspect::seconds(SystemTime::now()),
     })
+}
+
+fn lost_by(former: &Former, record: &Record) -> Option<PathBuf> {
+    if !former.program.is_file() || program::is_quorate(&former.program) != former.release.is_none() {
+        return Some(former.program.clone());
+    }
+
+    // Before the switch is complete, they may still be in their places.
+    let kept = if record.files.is_empty() { &[] } else { &former.moved[..] };
+    kept.iter()
+        .filter_map(|(_, kept)| kept.as_ref())
+        .chain(&former.needed)
+        .find(|path| path.symlink_metadata().is_err())
+        .cloned()
 }
 
 fn installed(location: PathBuf, names: &BTreeSet<String>, record: &Record) -> Result<Installed> {

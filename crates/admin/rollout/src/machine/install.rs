@@ -3,17 +3,17 @@
 //! The record is written before each change. A later run therefore knows both versions of a file as its own, and can
 //! still go back to the one from before the interruption.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use tls::Ledger;
 
 use super::account::Account;
+use super::aside::{aside, rename, rename_aside};
 use super::program::{self, Offered};
 use super::systemd::{self, Unit};
-use super::{data, facts, purge, record};
+use super::{data, facts, purge, record, takeover};
 use crate::error::{Error, Result, failed};
 use crate::files::{self, ADOPTED_PROGRAM, Files, LEDGER, SETTINGS, UNIT, VARIABLES};
 use crate::wire::{Installation, Unfinished};
@@ -33,9 +33,13 @@ pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<
             "{name} has changed on the host since the plan was made; repeat the command"
         )));
     }
-    let is_adopted = files.get(UNIT).is_some_and(|unit| unit.contains(ADOPTED_PROGRAM));
-    let path = if is_adopted { ADOPTED_PROGRAM.into() } else { Unit::read()?.program() };
+    let path = match record::former()? {
+        _ if files.get(UNIT).is_some_and(|unit| unit.contains(ADOPTED_PROGRAM)) => ADOPTED_PROGRAM.into(),
+        Some(former) if former.release.is_none() && takeover::is_begun()? => former.program,
+        _ => Unit::read()?.program(),
+    };
 
+    let is_takeover = takeover::is_begun()?;
     let mut record = record::read_for(token)?;
     let unfinished =
         record.unfinished.get_or_insert_with(|| Unfinished { previous: current.clone(), ..Unfinished::default() });
@@ -55,7 +59,7 @@ pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<
     if has_data {
         account.act(|| install_data(&location))?;
     }
-    if !current.contains_key(SETTINGS) {
+    if !current.contains_key(SETTINGS) && !is_takeover {
         keep_copies(&location, &current, &files)?;
     }
 
@@ -64,6 +68,10 @@ pub fn install(installation: Installation, offered: Option<&Offered>) -> Result<
     for name in obsolete.iter().filter(|name| current.contains_key(*name)) {
         let path = facts::path_of(&location, name)?;
         account.act(|| fs::remove_file(&path).map_err(failed("remove", &path)))?;
+    }
+
+    if is_takeover {
+        takeover::complete(&path)?;
     }
 
     // A member that begins together with others must not start at a boot before they have their files.
@@ -186,21 +194,4 @@ pub fn set_aside(folders: impl Iterator<Item = PathBuf>, retired: Option<String>
     record::write(&record::read_for(String::new())?)?;
     record::forget_former()?;
     Ok(moved)
-}
-
-/// An unused name for what is replaced at `path`.
-pub fn aside(path: &Path) -> PathBuf {
-    let now = inspect::seconds(SystemTime::now()) as u64;
-    let mut names = (now..=now + 1000).map(|time| path.with_added_extension(format!("replaced-{time}")));
-    names.find(|name| name.symlink_metadata().is_err()).unwrap_or_default()
-}
-
-pub fn rename_aside(path: &Path) -> Result<PathBuf> {
-    let target = aside(path);
-    rename(path, &target).map(|()| target)
-}
-
-pub fn rename(old: &Path, new: &Path) -> Result<()> {
-    let renamed = fs::rename(old, new).and_then(|()| File::open(new.parent().unwrap_or(new))?.sync_all());
-    renamed.map_err(failed("rename", old))
 }

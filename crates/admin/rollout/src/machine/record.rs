@@ -85,7 +85,7 @@ mod tests {
 
         let text = concat!(
             r#"{"token":"t","unit":"kv.service","was_enabled":true,"program":"/bin/etcd","release":"3.5.1","#,
-            r#""data_dir":"/d","wal_dir":null,"moved":[["/a","/a.replaced-1"],["/b",null]]}"#
+            r#""data_dir":"/d","wal_dir":null,"needed":["/c"],"moved":[["/a","/a.replaced-1"],["/b",null]]}"#
         );
         assert_eq!(serde_json::to_string(&serde_json::from_str::<Former>(text).unwrap()).unwrap(), text);
     }

@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::install::{aside, rename, rename_aside};
-use super::systemd::{self, DROP_INS, NAME};
+use super::aside::{aside, rename, rename_aside};
+use super::systemd::{self, DROP_INS, NAME, Unit};
 use super::{facts, record};
 use crate::error::{Error, Result, failed};
 use crate::files::{UNIT, VARIABLES};
@@ -28,12 +28,35 @@ pub fn take_over(mut former: Former) -> Result<()> {
         record::write_former(&former)?;
     }
 
-    for (path, kept) in &former.moved {
+    // A second name keeps a file, so that the former unit can start until `Install` replaces it.
+    for (path, kept) in former.moved.iter().filter(|(path, _)| path != DROP_INS) {
         if let Some(kept) = kept.as_ref().filter(|kept| !exists(kept) && exists(path)) {
-            rename(path, kept)?;
+            fs::hard_link(path, kept).map_err(failed("create", kept))?;
         }
     }
     Ok(())
+}
+
+/// Whether the next installation is the first after [`take_over`].
+pub fn is_begun() -> Result<bool> {
+    Ok(record::former()?.is_some() && record::read()?.files.is_empty())
+}
+
+/// Ends that installation, and fails unless the unit now starts the `program`.
+pub fn complete(program: &Path) -> Result<()> {
+    let drop_ins = recorded()?.moved.into_iter().find(|(path, _)| path == DROP_INS).and_then(|(_, kept)| kept);
+    if let Some(kept) = drop_ins.filter(|kept| !exists(kept) && exists(Path::new(DROP_INS))) {
+        rename(Path::new(DROP_INS), &kept)?;
+        systemd::reload()?;
+    }
+
+    match Unit::read()?.foreign_command(program) {
+        None => Ok(()),
+        Some(command) => Err(Error::Failed(format!(
+            "its new unit would still start {command}. Remove the drop-in that `systemctl cat etcd` shows there, and \
+             repeat this command"
+        ))),
+    }
 }
 
 /// Runs `systemctl` for a former unit that has another name than Quorate's.
@@ -95,6 +118,5 @@ pub fn hand_back(location: &Path) -> Result<()> {
 /// See [`Request::StartFormer`](crate::wire::Request::StartFormer). Also returns the name of the unit.
 pub fn start_former() -> Result<(UnitStatus, String)> {
     let unit = recorded()?.unit;
-    let status = systemd::restart(&unit)?;
-    record::forget_former().map(|()| (status, unit))
+    Ok((systemd::restart(&unit)?, unit))
 }

@@ -49,8 +49,8 @@ pub fn plan(situation: &Situation) -> Plan {
 
     match situation.quorum() {
         Some(health) if !situation.decisions.stops_all => plan.order(situation, health, changes),
-        quorum => {
-            plan.has_outage = quorum.is_some() && !changes.is_empty();
+        _ => {
+            plan.has_outage = changes.iter().any(|change| change.is_running);
             plan.together = changes;
         }
     }
@@ -84,10 +84,7 @@ fn forth(situation: &Situation, number: usize, wanted: &Wanted, found: &Found, p
     let mut reasons = Vec::new();
     match (situation.former(host), &found.process) {
         (Some(_), _) => {}
-        (None, None) => reasons.push(
-            "does not run its former member. Start that. If the host has lost it, remove the member, and adopt again"
-                .to_owned(),
-        ),
+        (None, None) => reasons.push("does not run its former member. Start that first".to_owned()),
         (None, Some(process)) if process.settings != *adopted => reasons.push(
             "runs with other settings than at the adoption. Restart it with those, or return the switched hosts with \
              --back, and adopt again"
@@ -133,8 +130,8 @@ fn back(situation: &Situation, number: usize, wanted: &Wanted, found: &Found, pl
     let release = former.release.as_deref().and_then(Version::parse);
     let cluster = situation.readiness.as_ref().and_then(|readiness| readiness.cluster_version);
     let reason = match release.zip(cluster) {
-        _ if !found.facts.has_former_program => {
-            Some(format!("no longer has its former program. Put it back at {}", former.program.display()))
+        _ if let Some(path) = &found.facts.lost_by_former => {
+            Some(format!("no longer has the {} of its former unit. Put it back", path.display()))
         }
         _ if situation.has_rotated => {
             Some("has certificates that a rotation has ended. See \"Return to etcd\" in the manual".to_owned())
@@ -153,12 +150,9 @@ fn back(situation: &Situation, number: usize, wanted: &Wanted, found: &Found, pl
 fn check_cluster(situation: &Situation, changes: &[Change], obstacles: &mut Vec<String>) {
     let hosts = || situation.members().map(|(_, host, _)| host);
     let Some(health) = situation.quorum() else {
-        // Only a run that has stopped all members leaves this state.
-        let has_begun =
-            hosts().all(|host| situation.former(host).is_some() || (host.is_pending() && host.has_process()));
-        let is_interrupted = has_begun && hosts().any(|host| host.is_pending() && situation.former(host).is_some());
-        let has_untouched = changes.iter().any(|change| situation.former(&situation.hosts[change.host]).is_none());
-        if !is_interrupted || has_untouched || !situation.decisions.stops_all {
+        // A run that has stopped all members has begun on all hosts.
+        let has_begun = changes.iter().all(|change| situation.former(&situation.hosts[change.host]).is_some());
+        if !has_begun || !situation.decisions.stops_all {
             let problems = situation.readiness.iter().flat_map(|readiness| readiness.problems.clone());
             obstacles.extend(problems.chain([
                 "no quorum answers. Bring the members back first, or repeat an interrupted --stop-all".to_owned(),

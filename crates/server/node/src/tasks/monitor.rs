@@ -58,7 +58,8 @@ fn record_state(handle: &Handle, recorded: &mut Option<Vec<String>>) {
     }
 
     let settings = handle.settings();
-    let mut values: BTreeMap<_, _> = settings.given.iter().map(|(name, value)| (*name, disclosed(value))).collect();
+    let mut values: BTreeMap<_, _> =
+        settings.given.iter().map(|(name, value)| (*name, disclosed(name, value))).collect();
     values.insert("build", settings.build.clone());
     if !authorities.is_empty() {
         let ids = authorities.iter().map(|id| &id[..id.len().min(AUTHORITY_DIGITS)]);
@@ -71,7 +72,12 @@ fn record_state(handle: &Handle, recorded: &mut Option<Vec<String>>) {
 }
 
 /// Every user may read the events, so a value that is no number, period or switch becomes `#` and a checksum.
-fn disclosed(value: &str) -> String {
+fn disclosed(name: &str, value: &str) -> String {
+    // It may have a password, which a checksum would let others guess.
+    if name == "archive-args" {
+        return "#".to_owned();
+    }
+
     let is_amount = value.starts_with(|first: char| first.is_ascii_digit() || first == '-')
         && value.chars().all(|letter| letter.is_ascii_digit() || "-.dhmosuwy".contains(letter));
     if is_amount || ["true", "false"].contains(&value) {

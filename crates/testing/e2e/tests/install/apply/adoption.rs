@@ -2,6 +2,7 @@
 
 use super::layouts::THREE;
 use super::{Site, assert_contains, guide};
+use testkit::command::run;
 use testkit::{etcd_3_5, etcd_3_5_newest, etcd_3_6, etcd_3_7};
 
 const ADOPT: &str = "etcdutl cluster adopt --output cluster 192.0.2.11 192.0.2.12 192.0.2.13";
@@ -20,6 +21,25 @@ impl Site {
 
         self.operator.run("mkdir cluster/app; cp client cluster/app/env");
         output
+    }
+
+    /// Turns the backup on, and waits until it has the key `last`.
+    fn begin_backup(&self) {
+        self.admin(&format!(
+            "printf 'archive-location: /mnt/backup/etcd\\narchive-args: [--unencrypted]\\n' >>cluster/admin/common.yaml
+            {APPLY}; etcdctl put last kept"
+        ));
+        let archived = "rm -f s.db; etcdutl archive restore /mnt/backup/etcd --output s.db; grep -aq last s.db";
+        self.operator.retry(archived);
+    }
+
+    /// Whether the first member accepts the certificate of the application `tool` at this port.
+    fn admits_tool(&self, port: u16) -> bool {
+        let mut curl = self.bridge.curl();
+        for (flag, name) in [("--cacert", "ca"), ("--cert", "cert"), ("--key", "key")] {
+            curl.arg(flag).arg(self.operator.path(&format!("/root/cluster/tool/{name}.pem")));
+        }
+        run(curl.arg(format!("https://192.0.2.11:{port}/version")), b"").status.success()
     }
 
     fn files(&self) -> [String; 3] {
@@ -74,12 +94,15 @@ fn kubespray_is_switched_live_and_back_and_its_key_gives_it_all_commands() {
         site.assert_etcd(0);
     });
     site.host(11).run("rm -r /etc/ssl/etcd; systemctl restart etcd");
+    site.refused(&format!("{APPLY} --back"), &["etcd11 at 192.0.2.11 no longer has the /etc/ssl/etcd/ssl/"]);
 
     site.destroy(13);
     site.admin(&format!(
         "etcdutl cluster remove-member etcd13; etcdutl cluster add-member m4=192.0.2.14; {APPLY} --lost etcd13
         etcdutl cluster add-client tool --root; . cluster/tool/env; etcdctl put key value"
     ));
+    // Both ports have the same authority.
+    assert_eq!([2379, 2380].map(|port| site.admits_tool(port)), [true, false]);
     site.refused(&format!("{APPLY} --back"), &["m4 at 192.0.2.14 has no former unit"]);
 
     site.admin(&format!("etcdutl cluster rotate --force; {APPLY}"));
@@ -107,15 +130,15 @@ fn autobase_gets_a_backup_and_is_recovered_without_the_key() {
         "1\netcd\n"
     );
 
-    site.admin(&format!(
-        "printf 'archive-location: /mnt/backup/etcd\\narchive-args: [--unencrypted]\\n' >>cluster/admin/common.yaml
-        {APPLY}; etcdctl migration finish; etcdctl put last kept"
-    ));
-    site.operator.retry("etcdctl history last --archive /mnt/backup/etcd | grep -q kept");
+    site.admin("etcdctl migration finish");
+    site.begin_backup();
     site.refused(&format!("{APPLY} --back"), &["nothing was changed", "cannot join since `migration finish`"]);
 
+    // One of the lost hosts is back, without anything on it.
     site.destroy(12);
     site.destroy(13);
+    site.add_host(13);
+    site.operator.run("rm .ssh/known_hosts");
     let recover = "etcdutl cluster recover --yes --lost etcd12,etcd13 --output recovered";
     site.refused(&format!("{recover} m4=192.0.2.14"), &["a new host needs the key"]);
     site.admin(&format!("{recover}; {APPLY} recovered"));
@@ -146,7 +169,8 @@ fn debian_with_an_old_release_and_passwords_is_switched_with_all_members_stopped
     site.host(11).run("grep -qx 'max-txn-ops: 200' /var/lib/etcd-members/etcd11/etcd.yaml");
 
     site.host(11).run("dpkg --purge etcd-server; systemctl is-enabled etcd");
-    site.admin(&format!("{APPLY}; etcdutl cluster add-member m4=192.0.2.14; {APPLY}"));
+    site.begin_backup();
+    site.admin(&format!("etcdutl cluster add-member m4=192.0.2.14; {APPLY}"));
     site.admin(&format!("etcdutl cluster remove-member etcd12; {APPLY}"));
     site.assert_applied("cluster");
     let get = "ETCDCTL_ENDPOINTS=http://192.0.2.14:2379 etcdctl get first --print-value-only";
