@@ -68,6 +68,7 @@ pub fn adopt(output: &Path, cluster_id: u64, members: &[Adopted], login: &Login)
         admin.adoption = Some(adoption.clone());
         set_endpoints(&admin.path, &update::all_client_urls(&admin, &list))?;
         login.copy_to(&admin.path)?;
+        admin.record(|ledger| ledger.issue(issue::operator()))?;
         issue::write_operator_env(&admin)?;
 
         for member in members {

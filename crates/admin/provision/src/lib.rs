@@ -33,6 +33,7 @@ mod replaced;
 mod restore;
 mod rotate;
 mod running;
+mod security;
 mod settings;
 mod shared;
 mod texts;

@@ -6,10 +6,8 @@ use std::time::Duration;
 use quorate_client::{Client, Config, Credentials, Tls};
 use tls::Pair;
 
-use crate::admin::{Admin, pair, trusted_file};
 use crate::error::{Error, Result};
 use crate::files::{self, PUBLIC, SECRET};
-use crate::port::Port;
 
 /// The file of an admin folder with `NAME:PASSWORD`, if the operator's certificate is not enough.
 pub(crate) const USER_FILE: &str = "user";
@@ -51,38 +49,16 @@ impl Login {
         Ok(tls::only_certificates(text.unwrap_or_default().as_bytes()))
     }
 
-    /// Writes the files that [`Admin::login`] reads.
+    /// Writes the files that [`Admin::login`](crate::Admin::login) reads.
     pub(crate) fn copy_to(&self, folder: &Path) -> Result<()> {
         if self.authorities.is_some() {
             files::write(&folder.join("ca.pem"), &self.authorities_text()?, PUBLIC)?;
         }
         if let Some(Pair { certificate, key }) = &self.pair {
             let certificate = tls::only_certificates(files::read(certificate)?.as_bytes());
-            files::write(&pair(folder).certificate, &certificate, PUBLIC)?;
-            files::write(&pair(folder).key, &files::read(key)?, SECRET)?;
+            files::write(&folder.join("cert.pem"), &certificate, PUBLIC)?;
+            files::write(&folder.join("key.pem"), &files::read(key)?, SECRET)?;
         }
         self.user.iter().try_for_each(|user| files::write(&folder.join(USER_FILE), &format!("{user}\n"), SECRET))
-    }
-}
-
-impl Admin {
-    /// That of this folder, or of an application's.
-    pub fn login(&self, folder: &Path) -> Result<Login> {
-        let user = folder.join(USER_FILE);
-        let user = if self.adoption.is_some() && user.exists() { Some(files::read(&user)?) } else { None };
-        let user = user.map(|text| text.trim_end_matches(['\r', '\n']).to_owned());
-
-        if self.issues(Port::Client) {
-            return Ok(Login {
-                authorities: Some(trusted_file(&self.path, Port::Client)),
-                pair: Some(pair(folder)),
-                user,
-            });
-        }
-        Ok(Login {
-            authorities: Some(self.path.join("ca.pem")).filter(|file| file.exists()),
-            pair: Some(pair(folder)).filter(|pair| pair.certificate.exists()),
-            user,
-        })
     }
 }

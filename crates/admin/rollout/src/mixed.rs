@@ -11,6 +11,7 @@ use syntax::Version;
 use crate::error::{Error, Result, failed};
 use crate::gather::Rollout;
 use crate::health::Health;
+use crate::situation::Readiness;
 
 /// A member reads all its keys for a hash.
 const HASH_TIMEOUT: Duration = Duration::from_secs(600);
@@ -18,17 +19,6 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(600);
 const HASH_ATTEMPTS_MAX: usize = 3;
 /// The time for each part of a snapshot.
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// What decides whether members may change their program.
-#[derive(Clone, Debug, Default)]
-pub struct Readiness {
-    /// `None` if no member has told it.
-    pub has_auth: Option<bool>,
-    /// Known if a member runs Quorate, or etcd 3.6 or later.
-    pub cluster_version: Option<Version>,
-    /// Why members have not answered, and how their keys differ.
-    pub problems: Vec<String>,
-}
 
 /// A member that confirms the list with the leader has applied all that was committed before.
 async fn ask(client: Client) -> quorate_client::Result<(StatusResponse, Vec<Member>)> {

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use provision::{Replaced, Values};
+use syntax::Version;
 use tls::{Holder, Ledger};
 
 use crate::files::Files;
 use crate::health::Health;
-use crate::mixed::Readiness;
 use crate::wire::{Checked, Data, Facts, Former, Installed, Offer, Process, Record};
 
 /// The operator's answers to what would stop a run. The lists have names or addresses.
@@ -53,6 +53,17 @@ pub struct Situation {
     pub has_rotated: bool,
     /// It is only examined for the plan of a mixed cluster.
     pub readiness: Option<Readiness>,
+}
+
+/// What decides whether members may change their program.
+#[derive(Clone, Debug, Default)]
+pub struct Readiness {
+    /// `None` if no member has told it.
+    pub has_auth: Option<bool>,
+    /// Known if a member runs Quorate, or etcd 3.6 or later.
+    pub cluster_version: Option<Version>,
+    /// Why members have not answered, and how their keys differ.
+    pub problems: Vec<String>,
 }
 
 #[derive(Clone, Debug)]

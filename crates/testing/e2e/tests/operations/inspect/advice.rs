@@ -32,6 +32,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("a_member_that_lags", &["top"]),
     ("changing_leaders", &["endpoint status", "events"]),
     ("doctor_reports_a_cause_that_repeats", &["events"]),
+    ("a_loss_of_all_members_is_an_outage", &["events"]),
     ("filling", &["du", "compaction", "alarm disarm", "defrag"]),
     ("the_history_of_kubernetes_is_compacted", &["du"]),
     ("never_compacting", &["compaction"]),
