@@ -15,8 +15,8 @@ use crate::host::{certificate_name, check_name};
 use crate::login::Login;
 use crate::port::Port;
 use crate::settings::Settings;
-use crate::shared::{OWN_DIRECTORY, RESTORED, Shared};
-use crate::{issue, texts, update};
+use crate::shared::Shared;
+use crate::{issue, overrides, texts, update};
 
 /// The settings with these beginnings describe a host and not a choice, so they are only in the member's folder.
 const OF_HOST: [&str; 8] = [
@@ -127,8 +127,9 @@ fn secured(members: &[Adopted], port: Port, known: &str) -> Result<Option<Secure
 fn common(adoption: &Adoption, shared: &Values, members: &[Adopted]) -> String {
     let mut text = format!(
         "# The settings of all members. Change them in admin/common.yaml, and run: etcdutl cluster apply\n\
+         # The commands tell this cluster from others by the token. Members that have data ignore it.\n\
          initial-cluster-token: adopted-{}\n{}\n\
-         # A new member has its data in its folder, where relative paths start.\n\
+         # A new member has its data in its folder. The adopted ones have their paths in NAME/etcd.yaml.\n\
          paths-relative-to-file: true\ndata-dir: data\n",
         adoption.cluster_id,
         texts::yaml(shared),
@@ -137,7 +138,7 @@ fn common(adoption: &Adoption, shared: &Values, members: &[Adopted]) -> String {
     // A learner that exists may be meant to stay one.
     let promotes = if members.iter().any(|it| it.member.is_learner) { "#" } else { "" };
     for (prefix, name, value, comment) in [
-        (promotes, "auto-promote-learners", "true", "It gets its vote when it has caught up."),
+        (promotes, "auto-promote-learners", "true", "A new member gets its vote when it has caught up."),
         ("", "issued-cert-lifetime", "87600h", "For the certificates of `etcdutl cluster renew --ca-key`."),
         ("#", "auto-rejoin", "true", "A member that has lost its data joins again."),
         ("#", "archive-location", "/mnt/backup/etcd", "Continuous backup, by one member at a time."),
@@ -155,12 +156,12 @@ fn write_member(admin: &Admin, adopted: &Adopted, shared: &Values, initial_clust
     let Adopted { member, unit, variables, names, .. } = adopted;
     let folder = admin.path.with_file_name(&member.name);
     let (mut of_host, mut own): (Values, Values) = adopted.settings.clone().into_iter().partition(|(name, value)| {
-        is_of_host(name, value) || (RESTORED.contains(&name.as_str()) && !shared.contains_key(name))
+        is_of_host(name, value) || (overrides::RESTORED.contains(&name.as_str()) && !shared.contains_key(name))
     });
 
     own.retain(|name, _| !shared.contains_key(name));
     if !own.is_empty() {
-        let directory = admin.path.join(OWN_DIRECTORY);
+        let directory = admin.path.join(overrides::DIRECTORY);
         files::create_directory(&directory)?;
         files::write(&directory.join(format!("{}.yaml", member.name)), &texts::yaml(&own), PUBLIC)?;
     }

@@ -26,6 +26,7 @@ mod init;
 mod issue;
 mod listing;
 mod login;
+mod overrides;
 mod port;
 mod rehearsal;
 mod remove;

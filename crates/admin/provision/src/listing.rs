@@ -10,8 +10,7 @@ use crate::admin::{Admin, pair};
 use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::port::Port;
 use crate::settings::Settings;
-use crate::shared::OWN_DIRECTORY;
-use crate::{files, folders};
+use crate::{files, folders, overrides};
 
 /// The folder of a member.
 pub struct MemberFolder {
@@ -64,7 +63,7 @@ impl Admin {
             found.iter().any(|it| it.path.with_added_extension("yaml").file_name() == file.file_name())
         };
         let is_visible = |file: &PathBuf| !file.file_name().unwrap_or_default().to_string_lossy().starts_with('.');
-        let own = files::entries(&self.path.join(OWN_DIRECTORY)).into_iter().filter(is_visible);
+        let own = files::entries(&self.path.join(overrides::DIRECTORY)).into_iter().filter(is_visible);
         own.filter(|file| !is_used(file)).map(Warning::UnusedSettings).for_each(warn);
         Ok(found)
     }

@@ -22,8 +22,8 @@ use crate::issue::{self, Names};
 use crate::port::Port;
 use crate::replaced::{Recovery, Replaced};
 use crate::settings::Settings;
-use crate::shared::{BASE_FILE, OWN_DIRECTORY, Shared, VARIABLES_FILE};
-use crate::{rehearsal, texts};
+use crate::shared::{BASE_FILE, Shared, VARIABLES_FILE};
+use crate::{overrides, rehearsal, texts};
 
 /// The beginning of 2026, from which [`first_revision`] counts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
@@ -323,6 +323,9 @@ impl<'a> Layout<'a> {
                     files::write(&unit, &files::read(&unit)?.replace(&from, &to), SECRET)?;
                     shared.update_variables(&folder)?;
                     restore_base(&folder.join(BASE_FILE), backup)?;
+                    let file = folder.join("etcd.yaml");
+                    let chosen = overrides::read(&admin.path.join(overrides::DIRECTORY), &folder)?;
+                    files::write(&file, overrides::add(Settings::read(&file)?, &chosen)?.text(), PUBLIC)?;
                 } else {
                     shared.begin(&folder)?;
                 }
@@ -391,9 +394,9 @@ impl<'a> Layout<'a> {
             copy_files(&old.path, &admin.path, &is_wanted)?;
 
             // They may name the archive, or an address of the original.
-            let own = old.path.join(OWN_DIRECTORY);
+            let own = old.path.join(overrides::DIRECTORY);
             if own.exists() && !self.is_rehearsal {
-                copy_files(&own, &admin.path.join(OWN_DIRECTORY), &|_| true)?;
+                copy_files(&own, &admin.path.join(overrides::DIRECTORY), &|_| true)?;
             }
         }
         self.variables.iter().try_for_each(|text| files::write(&admin.path.join(VARIABLES_FILE), text, SECRET))
@@ -448,7 +451,7 @@ impl<'a> Layout<'a> {
     fn configuration(&self, host: &Host, common: &str) -> Result<Settings> {
         let new = texts::configuration(host, "", "existing", common)?;
         let Some((_, old)) = self.former(host) else { return Ok(new) };
-        let named = old.clone().set("name", Some(&host.name))?;
+        let named = overrides::remove(old.clone())?.set("name", Some(&host.name))?;
         if client_urls(old).any(|url| url == host.client_url()) {
             return Ok(named);
         }

@@ -102,7 +102,7 @@ impl Admin {
     }
 
     /// Makes the authorities whose keys are in these files those of the folder. One is needed for each port with TLS.
-    pub(crate) fn take_keys(&mut self, keys: &[PathBuf]) -> Result<()> {
+    pub(crate) fn take_keys(&mut self, keys: &[PathBuf], members: &[&Settings]) -> Result<()> {
         let Some(mut adoption) = self.adoption.clone().filter(|it| it.peer.is_some() || it.client.is_some()) else {
             return Err(Error::Argument("--ca-key is only for an adopted cluster that has TLS; omit it".to_owned()));
         };
@@ -111,6 +111,7 @@ impl Admin {
         let mut found = Vec::new();
         for (port, secured) in [(Port::Peer, &mut adoption.peer), (Port::Client, &mut adoption.client)] {
             if let Some(secured) = secured.as_mut().filter(|it| it.authority.is_none()) {
+                secured.section = section_for_all(port, members)?;
                 let issuer = self.authority_of(port, secured, &keys)?;
                 secured.authority = Some(issuer.id());
                 found.push((port, issuer, secured.trusted.clone()));
@@ -131,10 +132,6 @@ impl Admin {
     /// The authority of a port, if all that connect there would accept its new certificates.
     fn authority_of(&self, port: Port, secured: &Secured, keys: &[String]) -> Result<Issuer> {
         let refusal = |reason: &str| Error::Argument(format!("the {port} port {reason}; nothing was changed"));
-        if let Some(name) = secured.section.keys().find(|name| name.starts_with("allowed-")) {
-            return Err(refusal(&format!("has the setting {name}, which would refuse new certificates")));
-        }
-
         let path = issuer_file(&self.path, port);
         let issuer = keys.iter().find_map(|key| Issuer::among(&path, &secured.trusted, key)).ok_or_else(|| {
             refusal("trusts no authority with a key of --ca-key. Give the key of each authority, without a password")
@@ -146,6 +143,20 @@ impl Admin {
             return Err(refusal("has clients that do not trust this authority, according to admin/ca.pem"));
         }
         Ok(issuer)
+    }
+}
+
+/// The section that a new member gets. Fails if one of the `members` would refuse new certificates.
+fn section_for_all(port: Port, members: &[&Settings]) -> Result<Values> {
+    let name = format!("{port}-transport-security");
+    let sections = Vec::from_iter(members.iter().filter_map(|settings| settings.value(&name)?.as_object()));
+
+    match sections.iter().flat_map(|section| section.keys()).find(|key| key.starts_with("allowed-")) {
+        None => Ok(sections.first().copied().cloned().unwrap_or_default()),
+        Some(key) => Err(Error::Argument(format!(
+            "{key} in {name} would refuse new certificates; nothing was changed. If every certificate of that \
+             authority may connect there, remove it from each member's etcd.yaml. Otherwise keep issuing them yourself"
+        ))),
     }
 }
 

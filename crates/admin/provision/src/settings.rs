@@ -60,6 +60,16 @@ impl Settings {
         Ok(Settings { path: path.to_owned(), text, masked, layout, values })
     }
 
+    /// Another text for the same file.
+    pub(crate) fn with_text(&self, text: String) -> Result<Settings> {
+        Settings::parse(&self.path, text)
+    }
+
+    /// All settings, by name.
+    pub(crate) fn values(&self) -> impl Iterator<Item = (&str, &Value)> {
+        self.values.iter().map(|(name, (value, _))| (name.as_str(), value))
+    }
+
     /// The whole file.
     pub fn text(&self) -> &str {
         &self.text

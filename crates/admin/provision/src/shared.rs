@@ -12,24 +12,11 @@ use crate::choices::Choices;
 use crate::error::{Error, Result, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::settings::Settings;
-use crate::texts;
 use crate::variables::variables;
+use crate::{overrides, texts};
 
 /// The file of the admin folder with the variables of all members.
 pub const VARIABLES_FILE: &str = "archive.env";
-/// The directory of the admin folder in which `NAME.yaml` has the settings of one member.
-pub(crate) const OWN_DIRECTORY: &str = "members";
-/// A restore chooses these settings anew, so such a file must not have them.
-pub(crate) const RESTORED: [&str; 8] = [
-    "name",
-    "data-dir",
-    "wal-dir",
-    "initial-advertise-peer-urls",
-    "advertise-client-urls",
-    "archive-location",
-    "begin-anew",
-    "force-new-cluster",
-];
 /// The file of a member's folder with the common settings that it has got.
 pub(crate) const BASE_FILE: &str = ".common.yaml";
 /// These lines enclose the copy of [`VARIABLES_FILE`] in `etcd.default`.
@@ -39,7 +26,7 @@ const MARKERS: [&str; 2] = ["# From admin/archive.env. Change them there.\n", "#
 pub struct Shared {
     settings: Settings,
     variables: String,
-    /// See [`OWN_DIRECTORY`].
+    /// The directory of the [`overrides`].
     members: PathBuf,
 }
 
@@ -61,7 +48,7 @@ impl Shared {
             let reason = "a quote is not closed, or the last line ends with a backslash; correct that".to_owned();
             return Err(Error::Yaml { path: file, reason });
         }
-        Ok(Shared { settings: admin.common()?, variables: text, members: admin.path.join(OWN_DIRECTORY) })
+        Ok(Shared { settings: admin.common()?, variables: text, members: admin.path.join(overrides::DIRECTORY) })
     }
 
     /// The common variables.
@@ -72,35 +59,18 @@ impl Shared {
     /// The settings of the member in `folder`, with the changes of the common ones since it last got them.
     pub fn settings_of(&self, folder: &Path, mut own: Settings, warn: Warn<'_>) -> Result<Settings> {
         let base = self.base(folder)?;
-        let chosen = self.chosen(folder)?;
-        let wanted = overlaid(self.settings.clone(), &chosen)?;
-        own = overlaid(own, &chosen)?;
-
-        for name in wanted.differences(&base) {
-            if own.value(&name) == wanted.value(&name) {
+        own = overrides::remove(own)?;
+        for name in self.settings.differences(&base) {
+            if own.value(&name) == self.settings.value(&name) {
                 continue;
             }
             if own.value(&name) == base.value(&name) {
-                own = own.copy(&name, &wanted)?;
+                own = own.copy(&name, &self.settings)?;
             } else {
                 warn(Warning::OwnValue(folder.to_owned(), name));
             }
         }
-        Ok(own)
-    }
-
-    /// The settings that the operator has chosen only for the member in `folder`.
-    fn chosen(&self, folder: &Path) -> Result<Settings> {
-        let file = self.members.join(folder.file_name().unwrap_or_default()).with_added_extension("yaml");
-        let chosen = if file.exists() { Settings::read(&file) } else { Settings::parse(&file, String::new()) }?;
-
-        match RESTORED.into_iter().find(|name| chosen.value(name).is_some()) {
-            None => Ok(chosen),
-            Some(name) => {
-                let reason = format!("{name} would also apply after a restore; set it in the member's etcd.yaml");
-                Err(Error::Yaml { path: file, reason })
-            }
-        }
+        overrides::add(own, &overrides::read(&self.members, folder)?)
     }
 
     /// The common settings that a folder has got. Older folders have no record of them, and began with the defaults.
@@ -132,12 +102,12 @@ impl Shared {
 
     /// Records that the `etcd.yaml` in `folder` has the common settings of now.
     pub fn record(&self, folder: &Path) -> Result<()> {
-        write_changed(folder.join(BASE_FILE), overlaid(self.settings.clone(), &self.chosen(folder)?)?.text(), PUBLIC)
+        write_changed(folder.join(BASE_FILE), self.settings.text(), PUBLIC)
     }
 
     /// Completes a folder whose `etcd.yaml` was just written from the common settings.
     pub(crate) fn begin(&self, folder: &Path) -> Result<()> {
-        write_changed(folder.join(BASE_FILE), self.settings.text(), PUBLIC)?;
+        self.record(folder)?;
         self.update(folder, &drop).map(drop)
     }
 
@@ -159,13 +129,6 @@ impl Shared {
         let text = self.variables_of(&files::read(&file)?);
         write_changed(file, &text, SECRET)
     }
-}
-
-fn overlaid(mut settings: Settings, chosen: &Settings) -> Result<Settings> {
-    for name in chosen.differences(&settings).iter().filter(|name| chosen.value(name).is_some()) {
-        settings = settings.copy(name, chosen)?;
-    }
-    Ok(settings)
 }
 
 fn write_changed(file: PathBuf, text: &str, mode: u32) -> Result<()> {
@@ -201,24 +164,6 @@ mod tests {
 
     fn shared(common: &str, variables: &str) -> Shared {
         Shared { settings: settings(common), variables: variables.to_owned(), members: "/absent".into() }
-    }
-
-    #[test]
-    fn a_setting_for_one_member_overrides_the_others_until_it_is_removed() {
-        let root = tempfile::tempdir().unwrap();
-        let shared = Shared { members: root.path().to_owned(), ..shared("a: 1\n", "") };
-        let folder = root.path().join("m1");
-        files::create_directory(&folder).unwrap();
-        files::write(&folder.join("etcd.yaml"), "a: 1\nb: 1\n", PUBLIC).unwrap();
-        shared.begin(&folder).unwrap();
-
-        for (chosen, expected) in [("a: 2\nb: 2\nc: 2\n", "a: 2\nb: 2\nc: 2\n"), ("b: 3\n", "a: 1\nb: 3\n")] {
-            files::write(&root.path().join("m1.yaml"), chosen, PUBLIC).unwrap();
-            assert_eq!(shared.update(&folder, &|warning| panic!("{warning}")).unwrap().text(), expected);
-        }
-
-        files::write(&root.path().join("m1.yaml"), "data-dir: /old\n", PUBLIC).unwrap();
-        assert!(shared.update(&folder, &drop).unwrap_err().to_string().contains("after a restore"));
     }
 
     /// The member's settings and the number of warnings, in a folder that has got `base`.

@@ -92,7 +92,7 @@ pub async fn renew(admin: &mut Admin, paths: &[PathBuf], changes: &Changes, warn
     folders.iter_mut().for_each(|folder| folder.names.extend(names.clone()));
 
     if !changes.keys.is_empty() {
-        admin.take_keys(&changes.keys)?;
+        admin.take_keys(&changes.keys, &Vec::from_iter(folders.iter().filter_map(|it| it.settings.as_ref())))?;
         issue::write_operator_env(admin)?;
     }
     for folder in folders.iter_mut().filter(|folder| folder.settings.is_some()) {

@@ -44,7 +44,9 @@ pub fn adopt(
     output: &Path,
     progress: Report<'_>,
 ) -> Result<Vec<AdoptedHost>> {
-    provision::check_unused(output)?;
+    if provision::check_unused(output).is_err() {
+        return Err(Error::Argument(format!("{} is no new or empty directory; give another --output", output.display())));
+    }
     hosts.iter().try_for_each(|host| Destinations::check(host))?;
     let payloads = Payload::find(program)?;
     let mut authorities = tempfile::NamedTempFile::new().map_err(failed("write in", &std::env::temp_dir()))?;
@@ -116,8 +118,8 @@ fn ask(host: &str, link: &mut Link, process: &Process, login: &Login) -> Result<
     let urls = process.settings.get("advertise-client-urls").and_then(Value::as_str);
     let (status, members) = through(link, login, urls.unwrap_or("http://localhost:2379"), work).map_err(|reason| {
         Error::Failed(format!(
-            "the member on {host} does not serve this client ({reason}). It needs a quorum. Give what etcdctl needs for \
-             the role root: --cacert, --cert, --key and --user, or their variables"
+            "cannot use the member on {host} as a client ({reason}). Check that `etcdctl role list` works with the same \
+             --cacert, --cert, --key and --user, or with their variables"
         ))
     })?;
 

@@ -125,12 +125,15 @@ fn host_status(situation: &Situation, host: &Host, wanted: &Wanted) -> HostStatu
     let observation = member.and_then(|member| member.observation.as_ref());
     let certificates = observation.into_iter().flat_map(|observation| &observation.certificates);
 
+    let process = host.found.as_ref().ok().and_then(|found| found.process.as_ref());
+    let runs_etcd = host.is_pending() && process.is_none_or(|process| process.former.release.is_some());
+
     HostStatus {
         name: host.name.clone(),
         address: host.address.clone(),
         state: state(situation, host, member.filter(|member| member.observation.is_some())),
         build: match situation.former_release(host) {
-            Some(release) if host.is_pending() => Some(format!("etcd {release}")),
+            Some(release) if runs_etcd => Some(format!("etcd {release}")),
             _ => host.facts().and_then(|facts| facts.program.as_ref()).map(|program| program.build()),
         },
         certificate_end: certificates.filter(|it| it.renewal_due == 0).map(|it| it.not_after).min(),

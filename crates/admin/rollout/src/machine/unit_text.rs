@@ -8,7 +8,7 @@ use crate::files::UNIT_TEXT;
 use crate::wire::Former;
 
 /// The settings with these beginnings are copied.
-const KEPT: [&str; 20] = [
+const KEPT: [&str; 21] = [
     "After",
     "Before",
     "Wants",
@@ -26,12 +26,13 @@ const KEPT: [&str; 20] = [
     "Slice",
     "IPAddress",
     "LogsDirectory",
+    "ReadWritePaths",
     "RuntimeDirectory",
     "WantedBy",
     "RequiredBy",
 ];
 /// Quorate's unit or its settings do the job of these.
-const REPLACED: [&str; 16] = [
+const REPLACED: [&str; 14] = [
     "Description",
     "Documentation",
     "Type",
@@ -45,8 +46,6 @@ const REPLACED: [&str; 16] = [
     "WorkingDirectory",
     "PermissionsStartOnly",
     "StateDirectory",
-    "Protect",
-    "NoNewPrivileges",
     "Alias",
 ];
 /// Quorate's unit makes these read-only.
@@ -82,6 +81,7 @@ pub fn replacing(old: &str, former: &Former, user: &str, program: &Path) -> (Str
         match line.split_once('=').map(|(name, _)| name.trim()) {
             None if line.starts_with('[') => section = line,
             None | Some("ExecStart") => {}
+            Some(_) if UNIT_TEXT.lines().any(|own| own == line) => {}
             Some(name) if KEPT.iter().any(|start| name.starts_with(start)) => {
                 if std::mem::replace(&mut written, section) != section {
                     text += &format!("{section}\n");

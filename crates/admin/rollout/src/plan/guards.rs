@@ -170,7 +170,8 @@ fn preconditions(situation: &Situation, change: &Change, found: &Found, plan: &m
 
     checked.errors.iter().chain(&checked.space_error).for_each(|error| add(change.needs_start, error));
     for (warning, unknown) in &checked.warnings {
-        add(unknown.as_ref().is_some_and(|key| change.effects.contains(key) || situation.is_first_start()), warning);
+        let is_new = unknown.as_ref().is_some_and(|key| change.effects.contains(key) || situation.is_first_start());
+        add(is_new, warning);
     }
     for error in &found.unreached {
         add(true, &format!("cannot connect to the peer port {error}. Open that port between the hosts"));

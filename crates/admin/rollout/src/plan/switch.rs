@@ -2,6 +2,7 @@
 //!
 //! Until all have done so, the other changes of a running member wait.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use inspect::words::list;
@@ -15,6 +16,7 @@ use super::{guards, text};
 use crate::files::{self, SETTINGS};
 use crate::health::Health;
 use crate::situation::{Found, Host, Situation, Wanted};
+use crate::wire::Process;
 
 /// `adopt` writes these settings itself, and they change nothing for the member.
 const DERIVED: [&str; 6] = [
@@ -55,7 +57,7 @@ pub fn plan(situation: &Situation) -> Plan {
         }
     }
 
-    plan.saves_snapshot = situation.quorum().is_some() && plan.changes().any(|change| change.switch.is_some());
+    plan.saves_snapshot = situation.quorum().is_some() && plan.changes().any(|it| it.switch == Some(Switch::Forth));
     plan.steps = text::steps(situation, &plan);
     plan
 }
@@ -85,11 +87,14 @@ fn forth(situation: &Situation, number: usize, wanted: &Wanted, found: &Found, p
     match (situation.former(host), &found.process) {
         (Some(_), _) => {}
         (None, None) => reasons.push("does not run its former member. Start that first".to_owned()),
-        (None, Some(process)) if process.settings != *adopted => reasons.push(
-            "runs with other settings than at the adoption. Restart it with those, or return the switched hosts with \
-             --back, and adopt again"
-                .to_owned(),
-        ),
+        (None, Some(Process { settings, .. })) if settings != adopted => {
+            let names = BTreeSet::from_iter(settings.keys().chain(adopted.keys()));
+            let names = Vec::from_iter(names.into_iter().filter(|name| settings.get(*name) != adopted.get(*name)));
+            reasons.push(format!(
+                "runs with another {} than at the adoption. Restart it as it was, or adopt again while no host is switched",
+                list(&names)
+            ));
+        }
         (None, Some(process)) => reasons.extend(process.obstacles.iter().map(|it| format!("cannot be managed: {it}"))),
     }
     if let Some(name) = ["data-dir", "wal-dir"].into_iter().find(|name| change.effects.contains(*name)) {
@@ -110,7 +115,7 @@ fn switched(situation: &Situation, number: usize, wanted: &Wanted, found: &Found
     if change.is_running {
         let is_behind = !change.effects.is_empty() || change.has_program;
         let name = &situation.hosts[number].name;
-        plan.notes.extend(is_behind.then(|| format!("{name} gets its changes in a run after all are switched")));
+        plan.notes.extend(is_behind.then(|| format!("{name} has other changes, which wait until all hosts are switched")));
         return None;
     }
 

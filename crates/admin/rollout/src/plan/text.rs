@@ -87,6 +87,7 @@ impl Change {
     fn describe_switch(&self, situation: &Situation, switch: Switch, program: Option<&Program>) -> String {
         let host = &situation.hosts[self.host];
         let first = match (switch, situation.former_release(host).zip(program), situation.former(host)) {
+            (Switch::Forth, _, Some(_)) => "complete its interrupted switch, with a restart".to_owned(),
             (Switch::Forth, Some((release, program)), _) => {
                 format!("switch from etcd {release} to Quorate {}", program.build())
             }

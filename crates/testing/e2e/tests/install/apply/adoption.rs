@@ -62,7 +62,7 @@ fn kubespray_is_switched_live_and_back_and_its_key_gives_it_all_commands() {
     let files = site.files();
 
     let refusal = |command: &str| site.operator.run(&format!("exec 2>&1; ! {command}; test ! -e cluster"));
-    assert_contains(&refusal(ADOPT), &["does not serve this client", "--cert"]);
+    assert_contains(&refusal(ADOPT), &["as a client", "--cert"]);
     assert_contains(&refusal(&format!("(. ./client; {ADOPT} 192.0.2.14)")), &["192.0.2.14 runs no etcd"]);
     let two = ADOPT.trim_end_matches(" 192.0.2.13");
     assert_contains(&refusal(&format!("(. ./client; {two})")), &["also has the member \"etcd13\""]);
@@ -184,7 +184,7 @@ fn hand_written_units_of_both_programs_are_replaced_and_return_after_a_failure()
     site.hand_written([&etcd, &etcd, &site.operator.path("/usr/bin/etcd")]);
     let files = site.files();
     let found = site.adopt(ADOPT);
-    assert_contains(&found, &["etcd13: Quorate in kv.service", "/home/kv/etcd11.etcd", "lacks ExecStartPre"]);
+    assert_contains(&found, &["etcd13: Quorate in kv.service", "/home/kv/etcd11.etcd", "old values of ExecStartPre"]);
     assert_eq!(site.operator.run("cat cluster/admin/members/etcd12.yaml"), "max-txn-ops: 212\n");
 
     site.host(12).run("systemctl stop kv");
@@ -209,6 +209,10 @@ fn hand_written_units_of_both_programs_are_replaced_and_return_after_a_failure()
 
     site.admin(&format!("echo 'max-txn-ops: 300' >cluster/admin/members/etcd12.yaml; {APPLY}"));
     site.operator.retry(". ./client; etcdctl events | grep -q 'etcd12 runs with max-txn-ops set to 300'");
+    let override_url = "echo 'listen-client-urls: http://0.0.0.0:2379' >>cluster/admin/members/etcd12.yaml";
+    site.admin(&format!("{override_url}; {APPLY}; rm cluster/admin/members/etcd12.yaml"));
+    assert_contains(&site.admin(APPLY), &["set listen-client-urls to http://127.0.0.1:2379,", "remove max-txn-ops"]);
+
     site.with_writes(|site| site.admin(&format!("{APPLY} --back")));
     site.assert_etcd(2);
     assert_eq!(site.files(), files);
