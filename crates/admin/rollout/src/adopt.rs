@@ -45,7 +45,10 @@ pub fn adopt(
     progress: Report<'_>,
 ) -> Result<Vec<AdoptedHost>> {
     if provision::check_unused(output).is_err() {
-        return Err(Error::Argument(format!("{} is no new or empty directory; give another --output", output.display())));
+        return Err(Error::Argument(format!(
+            "{} is no new or empty directory; give another --output",
+            output.display()
+        )));
     }
     hosts.iter().try_for_each(|host| Destinations::check(host))?;
     let payloads = Payload::find(program)?;

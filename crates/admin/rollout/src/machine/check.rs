@@ -51,7 +51,8 @@ pub fn all(
     let mut checked = Checked {
         errors: [
             path_errors(location, &config, files, &sandbox),
-            missing_certificates(&config), missing_files(location, &config),
+            missing_certificates(&config),
+            missing_files(location, &config),
             import_errors(&config),
         ]
         .concat(),
@@ -121,7 +122,8 @@ fn path_errors(location: &Path, config: &Config, files: &Files, sandbox: &Sandbo
 
 /// The ports that need a certificate, and have none in the settings.
 fn missing_certificates(config: &Config) -> Vec<String> {
-    let ports = [(&config.security.peers, &config.listen_peer_urls), (&config.security.clients, &config.listen_client_urls)];
+    let ports =
+        [(&config.security.peers, &config.listen_peer_urls), (&config.security.clients, &config.listen_client_urls)];
     let without = ports.into_iter().filter(|(side, _)| side.is_empty() && !side.is_generated);
     let urls = without.filter_map(|(_, urls)| urls.iter().find(|url| url.is_secure()));
     urls.map(|url| format!("its settings have no cert-file and key-file for {url}")).collect()

@@ -164,7 +164,10 @@ fn notes(former: &Former, unit: &Unit, dropped: &[String], omitted: &[&str]) -> 
         found.push(format!("Quorate will run with the same settings, but not through {wrapper}"));
     }
     if !dropped.is_empty() {
-        found.push(format!("its new unit lacks the old values of {}. Add what you need to its etcd.service", dropped.join(", ")));
+        found.push(format!(
+            "its new unit lacks the old values of {}. Add what you need to its etcd.service",
+            dropped.join(", ")
+        ));
     }
     if !omitted.is_empty() {
         found.push(format!("--{} would have no effect, and is omitted", omitted.join(", --")));

@@ -115,7 +115,8 @@ fn switched(situation: &Situation, number: usize, wanted: &Wanted, found: &Found
     if change.is_running {
         let is_behind = !change.effects.is_empty() || change.has_program;
         let name = &situation.hosts[number].name;
-        plan.notes.extend(is_behind.then(|| format!("{name} has other changes, which wait until all hosts are switched")));
+        plan.notes
+            .extend(is_behind.then(|| format!("{name} has other changes, which wait until all hosts are switched")));
         return None;
     }
 

@@ -1,5 +1,7 @@
 //! Plans for situations that begin as a healthy cluster which matches its folders. m1 leads.
 
+mod switch;
+
 use std::collections::BTreeMap;
 
 use proto::quoratepb::{MemberSurvey, Observation};

@@ -22,8 +22,10 @@ pub(crate) struct Outage {
     pub end: f64,
     /// Whether an operator has caused it with orderly stops.
     pub is_intended: bool,
-    pub summary: String,
+    /// The leader that was lost, or the members that were absent.
     member: String,
+    /// Such as `m1 and m2 were down`.
+    absences: Option<String>,
 }
 
 /// A time in which a voter has not run.
@@ -41,7 +43,7 @@ impl Outage {
             kind: "outage".to_owned(),
             severity: Severity::Critical.into(),
             member: self.member.clone(),
-            summary: self.summary.clone(),
+            summary: self.summary(),
             ..Event::default()
         }
     }
@@ -49,9 +51,27 @@ impl Outage {
     pub fn seconds(&self) -> f64 {
         self.end - self.start
     }
+
+    pub fn summary(&self) -> String {
+        let length = duration(self.seconds());
+        match &self.absences {
+            Some(absences) => format!("the cluster was unavailable for {length}: {absences}"),
+            None => format!("the cluster lost its leader {}, and had none for {length}", self.member),
+        }
+    }
+
+    /// Adds another account of this outage, which begins no earlier.
+    fn merge(&mut self, other: Outage) {
+        self.end = self.end.max(other.end);
+        self.is_intended &= other.is_intended;
+        if self.absences.is_none() && other.absences.is_some() {
+            self.member = other.member;
+            self.absences = other.absences;
+        }
+    }
 }
 
-/// Oldest first. Of two accounts of the same outage, the longer one counts.
+/// Oldest first.
 pub(super) fn all(records: &Records, terms: &[Leadership]) -> Vec<Outage> {
     let between_leaders = terms.windows(2).filter_map(|pair| between(records, &pair[0], &pair[1]));
     let mut found: Vec<Outage> = between_leaders.chain(without_majority(records)).collect();
@@ -61,8 +81,7 @@ pub(super) fn all(records: &Records, terms: &[Leadership]) -> Vec<Outage> {
     let mut distinct: Vec<Outage> = Vec::new();
     for outage in found {
         match distinct.last_mut().filter(|last| outage.start < last.end) {
-            Some(last) if outage.seconds() > last.seconds() => *last = outage,
-            Some(_) => {}
+            Some(last) => last.merge(outage),
             None => distinct.push(outage),
         }
     }
@@ -78,8 +97,7 @@ fn between(records: &Records, old: &Leadership, new: &Leadership) -> Option<Outa
     }
 
     let member = records.name(old.leader);
-    let summary = format!("the cluster lost its leader {member}, and had none for {}", duration(new.time - start));
-    Some(Outage { start, end: new.time, is_intended: ending.cause.is_intended(), summary, member })
+    Some(Outage { start, end: new.time, is_intended: ending.cause.is_intended(), member, absences: None })
 }
 
 /// The times in which too many voters were absent for a quorum.
@@ -156,12 +174,11 @@ fn describe(records: &Records, start: f64, end: f64, members: &BTreeMap<u64, Kin
         (!ids.is_empty()).then(|| format!("{} {verb} {state}", records.names(ids)))
     });
 
-    let reason = clauses.collect::<Vec<_>>().join(", ");
     Outage {
         start,
         end,
         is_intended: members.values().all(|kind| *kind == Kind::Stopped),
-        summary: format!("the cluster had no quorum for {}: {reason}", duration(end - start)),
+        absences: Some(clauses.collect::<Vec<_>>().join(", ")),
         member: records.names(members.keys().copied()),
     }
 }

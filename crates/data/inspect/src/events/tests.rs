@@ -145,13 +145,17 @@ fn an_outage_is_found_although_no_member_has_missed_the_leader() {
         ([pause, pause, ""], "19 s: m1 and m2 were paused"),
         ([pause, crash, MISSING], "9.0 s: m2 was down, m1 was paused"),
         (["10 STOPPED 2, 50 STARTED 2", crash, ""], "10 s: m2 was down, m1 was stopped"),
+        (
+            [crash, "18 LEADER_DOWN 2 1, 30 STARTED_AFTER_CRASH 2 - 10, 35 LEADER_KNOWN 3 2", "18 LEADER_DOWN 2 1"],
+            "17 s: m1 and m2 were down",
+        ),
         ([crash, "", ""], ""),
         ([crash, "19 PAUSED 2 - 10", "45 PAUSED 2 - 10"], ""),
         (["10 STOPPED 2, 50 STARTED 3", crash, ""], ""),
         ([crash, crash, "60 MEMBER_REMOVED 2 4 0 m4, 70 MEMBER_REMOVED 2 5 0 m5"], ""),
     ] {
         let listed = events(&survey(records), 1000).events.into_iter().filter(|event| event.kind == "outage");
-        let found: String = listed.map(|event| event.summary.replace("the cluster had no quorum for ", "")).collect();
+        let found: String = listed.map(|event| event.summary.replace("the cluster was unavailable for ", "")).collect();
         assert_eq!(found, expected, "{records:?}");
     }
 }

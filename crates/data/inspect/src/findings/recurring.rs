@@ -23,7 +23,7 @@ pub(super) fn recent_outages(cluster: &Cluster<'_>) -> Vec<Finding> {
     };
 
     let summary = format!("the cluster has had {} in the last day", count(all.len() as u64, "outage"));
-    let evidence = format!("{} ago, {}", duration((now - longest.start).max(1.0)), longest.summary);
+    let evidence = format!("{} ago, {}", duration((now - longest.start).max(1.0)), longest.summary());
     let advice = "Check the power, the machines and the network of these members. This lists what has happened";
     vec![finding("outage", Warning, summary, evidence, (advice, "etcdctl events --since 24h"))]
 }

@@ -106,7 +106,7 @@ async fn a_loss_of_all_members_is_an_outage_and_a_changed_setting_is_listed() {
     let operator = Operator::at(&cluster.members[0], &files, Style::Password);
     let finding = operator.finding("outage", "m1, m2 and m3 were down").await;
     let changes = ["m1 runs with max-txn-ops set to 200", "m1 runs with another host-whitelist"];
-    operator.follow(&finding, "events").await.expect(0, &["the cluster had no quorum for"]).expect(0, &changes);
+    operator.follow(&finding, "events").await.expect(0, &["the cluster was unavailable for"]).expect(0, &changes);
     assert!(!record(&cluster.members[0]).contains("secret"));
 }
 
