@@ -39,7 +39,9 @@ impl Values {
                 || ["initial-cluster", "initial-restore", "discovery"].iter().any(|it| name.starts_with(it))
         };
         let given = table::FLAGS.iter().filter_map(|flag| Some((flag, self.given.get(flag.name)?)));
-        given.filter(move |(flag, value)| !is_for_start(flag.name) && **value != flag.default_value())
+        // An empty value selects the default.
+        let is_default = |flag: &Flag, value: &Value| *value == flag.default_value() || value.to_string().is_empty();
+        given.filter(move |(flag, value)| !is_for_start(flag.name) && !is_default(flag, value))
     }
 
     /// The value given, else the default.

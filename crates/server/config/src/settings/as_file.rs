@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn flags_and_variables_become_a_file_with_the_same_values() {
-        let flags = "--name a --max-wals 9 --cert-file tls/c.pem --key-file /k.pem --peer-cert-allowed-cn x,y \
+        let flags = "--name a --max-wals 9 --cert-file tls/c.pem --key-file /k.pem --host-whitelist x,y \
                      --experimental-watch-progress-notify-interval 5s --initial-cluster-token t --cors http://a:1 \
                      --archive-location s3://b/p --archive-args=--unencrypted --archive-args=--interval=5s";
         let variables = [("ETCD_QUOTA_BACKEND_BYTES", "8589934592"), ("ETCD_PRE_VOTE", "false"), ("ETCD_PROXY", "off")];
