@@ -8,6 +8,7 @@ use super::record::Line;
 use super::rotating::Rotating;
 use super::rotation::Rotation;
 use super::settings::Outputs;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
@@ -25,6 +26,8 @@ type StreamQueue = OnceLock<Option<Arc<Queue>>>;
 static STDERR: StreamQueue = OnceLock::new();
 static STDOUT: StreamQueue = OnceLock::new();
 static TARGETS: OnceLock<Vec<Arc<Queue>>> = OnceLock::new();
+/// Held while a line is queued for the [`TARGETS`], so that all files have the same order. Their queues never wait.
+static ORDER: Mutex<()> = Mutex::new(());
 
 /// The outputs that have to be opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -134,7 +137,11 @@ pub fn open(targets: &Targets) -> Result<(), OpenError> {
 /// Queues a line for every output.
 pub(super) fn write(outputs: Outputs, line: Line) {
     recent::record(&line);
-    TARGETS.get().into_iter().flatten().for_each(|queue| queue.push(line.clone()));
+
+    if let Some(queues) = TARGETS.get() {
+        let _order = ORDER.lock();
+        queues.iter().for_each(|queue| queue.push(line.clone()));
+    }
     if outputs.stderr {
         write_stderr(&line);
     }
