@@ -42,7 +42,12 @@ pub fn all(
 ) -> Result<(Checked, Vec<TcpListener>)> {
     let (config, records) = match facts::config(location, files) {
         Ok(parsed) => parsed,
-        Err(error) => return Ok((Checked { errors: vec![error], ..Checked::default() }, Vec::new())),
+        Err(error) => {
+            // The error names the host's file, which is generated.
+            let error =
+                format!("{}. Correct admin/common.yaml, or this member's settings", error.trim_end_matches('.'));
+            return Ok((Checked { errors: vec![error], ..Checked::default() }, Vec::new()));
+        }
     };
 
     let data = location.join(&config.data_dir);
@@ -204,10 +209,11 @@ fn listen_urls(config: &Config) -> impl Iterator<Item = &Url> {
 /// See [`Checked::warnings`].
 fn warning(record: &Record) -> (String, Option<String>) {
     let field = |wanted: &str| record.fields.iter().find(|(name, _)| *name == wanted)?.1.as_str();
-    let parts: Vec<&str> =
-        [Some(record.message.as_str()), field("key"), field("advice")].into_iter().flatten().collect();
-
     let unknown = field("key").filter(|_| record.message == config::UNKNOWN_KEY).and_then(|key| key.split('.').next());
+
+    // A member ignores such a key, but a run refuses it.
+    let message = if unknown.is_some() { "its settings have an unknown key" } else { &record.message };
+    let parts: Vec<&str> = [Some(message), field("key"), field("advice")].into_iter().flatten().collect();
     (parts.join(": ").trim_end_matches('?').to_owned(), unknown.map(str::to_ascii_lowercase))
 }
 

@@ -1,5 +1,7 @@
 //! The steps of a plan as sentences.
 
+use std::collections::BTreeSet;
+
 use inspect::words::list;
 
 use super::change::{Change, Switch};
@@ -100,7 +102,7 @@ impl Change {
 
         let text = host.wanted().map_or("", |wanted| &wanted.files[SETTINGS]);
         let mut parts = vec![first];
-        parts.extend(self.effects.iter().map(|name| setting(name, text)));
+        parts.extend(self.effects.iter().map(|name| setting(name, "", text)));
         if switch == Switch::Forth && host.facts().is_some_and(|facts| facts.is_exposed_to_purge) {
             parts.push("protect its files from a purge of etcd-server".to_owned());
         }
@@ -122,7 +124,7 @@ impl Change {
                         if is_same { "the text of etcd.yaml" } else { "its list of members" }
                     ));
                 }
-                SETTINGS if effects != [SETTINGS] => parts.extend(effects.iter().map(|name| setting(name, new))),
+                SETTINGS if effects != [SETTINGS] => parts.extend(effects.iter().map(|name| setting(name, old, new))),
                 VARIABLES if !effects.is_empty() => parts.push(format!("change {}", effects.join(", "))),
                 LEDGER => parts.push("add revocations".to_owned()),
                 _ if files::is_authority(name) => parts.push("update its authorities".to_owned()),
@@ -135,12 +137,32 @@ impl Change {
     }
 }
 
-fn setting(name: &str, text: &str) -> String {
-    let settings = files::parse(text).filter(|settings| settings.has(name));
+/// How a setting differs between two texts of `etcd.yaml`.
+fn setting(name: &str, old: &str, new: &str) -> String {
+    let section = |text| files::parse(text)?.value(name)?.as_object().cloned();
+    if let Some((old, new)) = section(old).zip(section(new)) {
+        let keys = BTreeSet::from_iter(old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key)));
+        return format!("change {} in {name}", list(&Vec::from_iter(keys.into_iter().cloned())));
+    }
+
+    let settings = files::parse(new).filter(|settings| settings.has(name));
     let is_secret = SECRET_WORDS.iter().any(|word| name.contains(word));
     match settings.as_ref().map(|settings| settings.get(name)) {
         None => format!("remove {name}"),
         Some(Some(value)) if !is_secret => format!("set {name} to {value}"),
         Some(_) => format!("change {name}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_section_names_its_changed_keys() {
+        let old = "tls:\n  cert-file: /c\n  auth: true\n  key-file: /k\n";
+        let new = "tls:\n  cert-file: /c\n  auth: false\n";
+        assert_eq!(setting("tls", old, new), "change auth and key-file in tls");
+        assert_eq!(setting("tls", old, ""), "remove tls");
     }
 }
