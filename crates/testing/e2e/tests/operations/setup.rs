@@ -151,6 +151,12 @@ impl Setup {
         until(&format!("doctor finds {code}"), find).await.to_string()
     }
 
+    /// Waits until `events` has a line with this text.
+    async fn expect_event(&self, summary: &str) {
+        let line = format!("etcdctl events | grep -q '{summary}'");
+        until(summary, async || self.try_as("admin", &line).await.ok()).await;
+    }
+
     /// Waits until no finding has this code.
     async fn expect_resolved(&self, code: &str) {
         let is_gone = async || self.findings("--production").await?.iter().all(|it| it["code"] != code).then_some(());

@@ -58,6 +58,8 @@ async fn wiped_members_rejoin_also_after_the_cluster_has_grown() {
 
     let member = plan_member(&mut setup.cluster, "127.0.0.1");
     setup.admin(&format!("etcdutl cluster add-member {member}")).await;
+    let finding = setup.expect_finding("", "not-started").await;
+    assert!(finding.contains("m4 (member "), "{finding}");
     setup.install(3);
     join(&mut setup, 3).await;
     // The configuration of m3 lacks m4, and that of m4 is for joining.

@@ -54,9 +54,12 @@ async fn its_folders_work_and_one_rotation_takes_the_keys_from_the_hosts() {
     setup.update_host(0).await;
     setup.expect_access("../old").await;
     setup.expect_access("app").await;
+    setup.expect_event("m1 trusts the authorities").await;
+
     setup.admin("etcdutl cluster rotate --finish").await;
     setup.update_host(0).await;
     setup.expect_access("app").await;
+    setup.expect_event("m1 trusts only the authority").await;
     expect_separate_keys(&setup).await;
 }
 

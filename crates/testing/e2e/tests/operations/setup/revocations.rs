@@ -40,7 +40,7 @@ async fn a_removed_application_is_cut_off_at_all_members_and_is_not_revived() {
         expect_revoked(&setup, old).await;
     }
     expect_logged(&setup.cluster.members[0], &["app", "is revoked"]).await;
-    expect_event(&setup, "the certificates of the client app were revoked").await;
+    setup.expect_event("the certificates of the client app were revoked").await;
 
     // The folder on this host is older than the revocations, so they must come from the cluster.
     setup.cluster.members[2].crash();
@@ -74,11 +74,6 @@ async fn a_revocation_cannot_be_undone() {
     }
 }
 
-async fn expect_event(setup: &Setup, summary: &str) {
-    let line = format!("etcdctl events | grep -q '{summary}'");
-    until(summary, async || setup.try_as("admin", &line).await.ok()).await;
-}
-
 async fn expect_recorded(setup: &Setup) {
     let find = async || setup.try_as("admin", "etcdctl role list | grep quorate/revoked/client/app/").await.ok();
     until("the cluster has the revocation", find).await;
@@ -96,7 +91,7 @@ async fn a_restore_of_an_older_backup_applies_a_revocation_again_or_warns() {
     assert!(output.contains("app is skipped, because") && !setup.path("cluster/app").exists(), "{output}");
     assert!(probe::open(setup.cluster.members[0].client_port, &setup.pair("old/app")).await.is_err());
     setup.expect_access("../old/kept").await;
-    expect_event(&setup, "m1 started from a backup").await;
+    setup.expect_event("m1 started from a backup").await;
     expect_recorded(&setup).await;
 }
 
