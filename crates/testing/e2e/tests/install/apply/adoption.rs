@@ -2,11 +2,15 @@
 
 use super::layouts::THREE;
 use super::{Site, assert_contains, guide};
+use crate::tools::command;
+use std::fs;
 use testkit::command::run;
-use testkit::{etcd_3_5, etcd_3_5_newest, etcd_3_6, etcd_3_7};
+use testkit::{etcd_3_5, etcd_3_5_newest, etcd_3_6, etcd_3_7, project_root};
 
 const ADOPT: &str = "etcdutl cluster adopt --output cluster 192.0.2.11 192.0.2.12 192.0.2.13";
 const APPLY: &str = "etcdutl cluster apply --yes";
+/// The authorities in kubespray's layout.
+const TRUSTED: &str = "/etc/ssl/etcd/ssl/ca.pem";
 /// Lists what a switch may replace, with checksums.
 const FILES: &str =
     "find /etc/default /etc/systemd/system /etc/etcd* /usr/local/bin /opt -type f -exec cksum {} + | sort
@@ -89,6 +93,17 @@ fn kubespray_is_switched_live_and_back_and_its_key_gives_it_all_commands() {
         site.refused(&format!("etcdutl cluster {command}"), &["needs the key of the cluster's authority"]);
     }
     site.refused("etcdutl cluster renew --ca-key pki/admin-key.pem", &["trusts no authority with a key"]);
+
+    // One host has begun to trust a further authority since the adoption.
+    let other = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout /dev/null";
+    let other = String::from_utf8(run(command("sh").args(["-ec", other]), b"").stdout).unwrap();
+    site.host(12).run(&format!("cp {TRUSTED} ca.pem; printf %s '{other}' >>{TRUSTED}"));
+    site.refused(
+        &format!("cp -a cluster job; . job/admin/env; etcdutl cluster renew --ca-key pki/ca-key.pem; {APPLY}"),
+        &["nothing was changed", "ca.pem has other authorities than its folder"],
+    );
+    site.host(12).run(&format!("cat ca.pem >{TRUSTED}"));
+
     site.under_load(|site| {
         site.admin(&guide("adopt.md", "Give it the key of the authority")[0].replace("ca-key.pem", "pki/ca-key.pem"));
         site.assert_etcd(0);
@@ -216,4 +231,30 @@ fn hand_written_units_of_both_programs_are_replaced_and_return_after_a_failure()
     site.with_writes(|site| site.admin(&format!("{APPLY} --back")));
     site.assert_etcd(2);
     assert_eq!(site.files(), files);
+}
+
+/// `adopted.tar.gz` has the folders and the host of a single member, which had run etcd 3.7 from `/opt`. After its
+/// switch, it got an override. The certificates last until January 2037.
+#[test]
+fn stored_folders_of_an_adoption_and_their_host_are_taken_as_they_are() {
+    let site = Site::new(&[11]);
+    let host = site.host(11);
+    let stored = project_root().join("crates/testing/e2e/tests/install/apply/adopted.tar.gz");
+    for system in [&site.operator, host] {
+        fs::copy(&stored, system.path("/root/adopted.tar.gz")).unwrap();
+    }
+    fs::copy(etcd_3_7("etcd"), host.path("/opt/etcd")).unwrap();
+    fs::copy(site.operator.path("/usr/bin/etcd"), host.path("/usr/local/bin/etcd")).unwrap();
+    site.operator.run("tar -xzpf adopted.tar.gz cluster");
+    host.run("tar -xzpf adopted.tar.gz -C / etc var; systemctl daemon-reload; systemctl enable --now etcd");
+
+    site.assert_applied("cluster");
+    let events =
+        site.operator.retry(". cluster/admin/env; etcdctl events --since 100000h | grep -B 99 'another build'");
+    assert_contains(&events, &["m1 runs with max-txn-ops set to 300", "m1 runs another build"]);
+    assert_contains(&site.admin(&format!("rm cluster/admin/members/m1.yaml; {APPLY}")), &["set max-txn-ops to 200"]);
+
+    site.admin(&format!("{APPLY} --back"));
+    host.run("test $(readlink /proc/$(systemctl show -p MainPID --value etcd)/exe) = /opt/etcd");
+    assert_eq!(site.admin("etcdctl get first third --print-value-only"), "kept\nkept\n");
 }
