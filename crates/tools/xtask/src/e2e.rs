@@ -83,7 +83,7 @@ pub fn tools() -> Result<()> {
 /// The tests that bound wall-clock time, one after the other.
 pub fn timed() -> Result<()> {
     real_etcd::both()?;
-    shell::run(Profile::Optimised.cargo(&["build", "-q", ALL, "--example=checkpointing_member"]))?;
+    shell::run(Profile::Optimised.cargo(&["build", "-q", "--workspace", ALL, "--example=checkpointing_member"]))?;
     run(command(Profile::Optimised, &programs_except(&[SCALE, INSTALL])?, &[TIMED])?, 1)
 }
 
