@@ -244,7 +244,7 @@ fn stored_folders_of_an_adoption_and_their_host_are_taken_as_they_are() {
         fs::copy(&stored, system.path("/root/adopted.tar.gz")).unwrap();
     }
     fs::copy(etcd_3_7("etcd"), host.path("/opt/etcd")).unwrap();
-    fs::copy(site.operator.path("/usr/bin/etcd"), host.path("/usr/local/bin/etcd")).unwrap();
+    host.run("dpkg-deb -x quorate.deb package; install -D package/usr/bin/etcd /usr/local/lib/quorate/etcd");
     site.operator.run("tar -xzpf adopted.tar.gz cluster");
     host.run("tar -xzpf adopted.tar.gz -C / etc var; systemctl daemon-reload; systemctl enable --now etcd");
 
