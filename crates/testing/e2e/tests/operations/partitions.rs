@@ -9,7 +9,7 @@ use network::Five;
 use proto::etcdserverpb::RangeRequest;
 use std::time::Duration;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, ELECTION, Member, command, damage, ours, put_eventually, put_request, until};
+use testkit::{Cluster, ELECTION, Member, command, damage, ours, put_request, until};
 
 const APART: &str = "a member has another history";
 /// A side that can elect a leader does so within this time.
@@ -18,6 +18,11 @@ const ELECTED: Duration = ELECTION.saturating_mul(3);
 async fn try_put(member: &Member, key: &'static str) -> Result<(), quorate_client::Error> {
     let put = put_request(key, key.repeat(1000));
     member.client().with_timeout(Some(ELECTED)).put(put).await.map(drop)
+}
+
+/// Writes a key with a value that spans sectors, and by which a test finds the entry in a log.
+async fn mark(member: &Member, key: &'static str) {
+    until("a put succeeds", async || try_put(member, key).await.ok()).await;
 }
 
 async fn read(member: &Member, key: &'static str) -> Result<bool, quorate_client::Error> {
@@ -71,12 +76,12 @@ async fn partitions_and_elections_leave_one_history() {
 #[tokio::test]
 async fn a_wiped_majority_stops_when_the_partition_ends() {
     let mut five = Five::start("partitions-wiped", &[]).await;
-    put_eventually(&five.members[0].client(), "old", "").await;
+    mark(&five.members[0], "old").await;
     five.wait_until_consistent().await;
     five.cut_off(&[3, 4]);
     five.members[..3].iter_mut().for_each(wipe);
     five.run(0..3);
-    put_eventually(&five.members[0].client(), "new", "").await;
+    mark(&five.members[0], "new").await;
     five.heal();
 
     logged(&five.members, APART).await;
@@ -101,7 +106,7 @@ async fn a_running_minority_keeps_the_writes_that_a_rollback_has_lost() {
     damage::copy(&five.members[0].data, &image);
     five.run([0]);
     for keeper in &five.members[3..] {
-        put_eventually(&keeper.client(), "lost", "").await;
+        mark(keeper, "lost").await;
     }
 
     five.members[0].crash();

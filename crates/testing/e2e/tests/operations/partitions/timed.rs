@@ -7,7 +7,6 @@ mod membership;
 use super::*;
 use futures_util::future::join_all;
 use proto::etcdserverpb::MemberListRequest;
-use testkit::put_eventually;
 
 const REJOIN: [&str; 2] = ["--auto-rejoin", "--auto-rejoin-interval=0s"];
 const UNCHECKED: &str = "--strict-reconfig-check=false";
@@ -36,7 +35,7 @@ async fn expect_load(load: Load, members: &[Member]) {
     load.wait_for_writes(20).await;
     let acknowledged = load.stop().await;
     for member in members {
-        put_eventually(&member.client(), "later", "").await;
+        mark(member, "later").await;
         expect_all(&member.client(), "load", &acknowledged).await;
     }
 }

@@ -3,14 +3,13 @@
 use super::*;
 use crate::inspect::support::etcdctl;
 use testkit::damage::Log;
-use testkit::put_eventually;
 
 const HAS_RUN: &str = "has already been bootstrapped";
 
 /// m5 is cut off with the last copy, and the others are wiped. The first `told` of them have reached it before.
 async fn wait_for_the_survivor(title: &str, flags: &[&str], told: usize) -> Five {
     let mut five = Five::start(title, flags).await;
-    put_eventually(&five.members[4].client(), "old", "").await;
+    mark(&five.members[4], "old").await;
     five.members[..4].iter_mut().for_each(wipe);
     for member in &mut five.members[..told] {
         member.start();
@@ -92,14 +91,14 @@ async fn the_first_member_of_a_grown_cluster_splits_it_neither_by_a_repair_nor_b
     five.cut_off(&[0]);
     wipe(&mut five.members[0]);
     five.run([0]);
-    put_eventually(&five.members[0].client(), "new", "").await;
+    mark(&five.members[0], "new").await;
     five.cut_off(&[0, 1]);
     stops_serving(&five.members[0]).await;
-    put_eventually(&five.members[4].client(), "old", "").await;
+    mark(&five.members[4], "old").await;
     five.heal();
     logged(&five.members[1..], APART).await;
     for member in &five.members[1..] {
-        put_eventually(&member.client(), "last", "").await;
+        mark(member, "last").await;
         assert_eq!((has(member, "old").await, has(member, "new").await), (true, false));
     }
     stops_serving(&five.members[0]).await;
@@ -109,10 +108,10 @@ async fn the_first_member_of_a_grown_cluster_splits_it_neither_by_a_repair_nor_b
 async fn auto_rejoin_undoes_no_step_of_a_rolling_restore() {
     const TITLE: &str = "partitions-restore";
     let mut five = Five::start(TITLE, &REJOIN).await;
-    put_eventually(&five.members[0].client(), "saved", "").await;
+    mark(&five.members[0], "saved").await;
     let save = format!("snapshot save {}", five.directory.join("backup.db").display());
     etcdctl(&five.members[0], &save).await.expect(0, &[]);
-    put_eventually(&five.members[0].client(), "unsaved", "").await;
+    mark(&five.members[0], "unsaved").await;
     let pairs = five.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
     let restore = async |five: &mut Five, number: usize| {
         let member = &mut five.members[number];
@@ -138,7 +137,7 @@ async fn auto_rejoin_undoes_no_step_of_a_rolling_restore() {
     // A restored majority meets the last copies of the later writes.
     five.cut_off(&[3, 4]);
     restore(&mut five, 2).await;
-    put_eventually(&five.members[0].client(), "restored", "").await;
+    mark(&five.members[0], "restored").await;
     five.heal();
     refuse_writes(&five.members[3..]).await;
     for keeper in &five.members[3..] {
@@ -148,7 +147,7 @@ async fn auto_rejoin_undoes_no_step_of_a_rolling_restore() {
     restore(&mut five, 3).await;
     restore(&mut five, 4).await;
     for member in &five.members {
-        put_eventually(&member.client(), "last", "").await;
+        mark(member, "last").await;
         assert!(has(member, "saved").await && has(member, "restored").await && !has(member, "unsaved").await);
     }
 }

@@ -5,7 +5,7 @@ use rustix::io::Errno;
 use rustix::process::Signal;
 use std::path::Path;
 use testkit::damage::Log;
-use testkit::{http1, peer_port, put_eventually};
+use testkit::{http1, peer_port};
 
 /// Only m1, m2 and m3 have the key `last` when all stop. m3 loses it, and starts beside the two that lag.
 async fn lose_the_tail(title: &str, timeout: &str, harm: fn(&Path)) -> Five {
@@ -16,7 +16,7 @@ async fn lose_the_tail(title: &str, timeout: &str, harm: fn(&Path)) -> Five {
     five.members[2].pause();
     damage::copy(&data.join("member/store"), &store);
     five.members[2].signal(Signal::CONT);
-    put_eventually(&five.members[1].client(), "last", "").await;
+    mark(&five.members[1], "last").await;
     five.members[2..].iter_mut().for_each(Member::crash);
     harm(&data);
     damage::copy(&store, &data.join("member/store"));
@@ -53,7 +53,7 @@ async fn a_majority_with_a_lost_tail_waits_for_the_intact_minority() {
 
         five.heal();
         for member in &five.members {
-            put_eventually(&member.client(), "later", "").await;
+            mark(member, "later").await;
             assert!(has(member, "last").await);
         }
         five.wait_until_consistent().await;
@@ -87,7 +87,7 @@ async fn flip(five: &mut Five, log: Log) {
 #[tokio::test]
 async fn a_member_that_is_cut_off_refuses_a_foreign_store_and_repairs_its_own() {
     let mut five = Five::start("partitions-repairs", &REJOIN).await;
-    put_eventually(&five.members[0].client(), "old", "").await;
+    mark(&five.members[0], "old").await;
     five.wait_until_consistent().await;
     let (id, before) = (five.id(0).await, roles(&five.members[0]).await);
     five.cut_off(&[0]);
@@ -95,7 +95,7 @@ async fn a_member_that_is_cut_off_refuses_a_foreign_store_and_repairs_its_own() 
 
     // The store of another cluster stays in place, whether or not a leader could replace the member.
     let mut other = Cluster::start("partitions-other", 1, &[]).await;
-    put_eventually(&other.members[0].client(), "foreign", "").await;
+    mark(&other.members[0], "foreign").await;
     other.members[0].terminate().await;
     five.members[0].terminate().await;
     let (store, own) = (five.members[0].data.join("member/store"), five.directory.join("own"));

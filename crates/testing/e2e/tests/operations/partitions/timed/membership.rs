@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::inspect::support::etcdctl;
-use testkit::{changes, put_eventually};
+use testkit::changes;
 
 /// To the leader, the original looks as lost as the copy claims.
 #[tokio::test]
@@ -48,7 +48,7 @@ async fn a_member_that_has_missed_a_cancellation_does_not_add_the_successor() {
     }
 
     five.cut_off(&[0]);
-    put_eventually(&five.members[3].client(), "elected", "").await;
+    mark(&five.members[3], "elected").await;
     etcdctl(&five.members[3], &format!("member remove {id}")).await.expect(0, &["removed from cluster"]);
     five.members[3].client().member_remove(spare).await.expect("a removal");
     let (load, before) = (load_at(&five.members[3]).await, roles(&five.members[3]).await);
@@ -56,7 +56,7 @@ async fn a_member_that_has_missed_a_cancellation_does_not_add_the_successor() {
 
     // m1 gets a snapshot in place of the entry that cancels, and leads for several rounds of its checks.
     five.heal();
-    put_eventually(&five.members[0].client(), "returned", "").await;
+    mark(&five.members[0], "returned").await;
     logged(&five.members[..1], "applied snapshot").await;
     five.make_leader(0).await;
     load.wait_for_writes(300).await;
