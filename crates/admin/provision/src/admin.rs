@@ -12,6 +12,8 @@ use crate::files::{self, PUBLIC, SECRET};
 use crate::port::Port;
 use crate::settings::Settings;
 
+/// The file `env` of an admin folder sets this variable to its path.
+pub const ADMIN_VARIABLE: &str = "ETCDUTL_ADMIN";
 pub const ROOT_USER: &str = "root";
 pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 

@@ -1,6 +1,6 @@
 //! Writes the keys and certificates of hosts and clients. The key of an authority must never reach them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -28,7 +28,17 @@ pub fn host_copy(admin: &Admin, host: &str) -> PathBuf {
 
 /// The peer URL with which a host was added. A member has no name until it starts.
 pub fn peer_url(admin: &Admin, host: &str) -> Option<String> {
-    files::read(&host_copy(admin, host).join("peer-url")).ok()
+    read_peer_url(&admin.path, host)
+}
+
+fn read_peer_url(admin: &Path, host: &str) -> Option<String> {
+    files::read(&admin.join("hosts").join(host).join("peer-url")).ok()
+}
+
+/// The names of the hosts in an admin folder, by their peer URLs. Takes no lock, and skips what cannot be read.
+pub fn host_names(admin: &Path) -> BTreeMap<String, String> {
+    let ledger = Ledger::read(&ledger_file(admin)).unwrap_or_default();
+    ledger.valid(HolderKind::Host).filter_map(|host| Some((read_peer_url(admin, &host.name)?, host.name))).collect()
 }
 
 /// The names for which a host got its last issuer.

@@ -42,7 +42,7 @@ mod update;
 mod variables;
 
 pub use add::{AddedMember, add_member};
-pub use admin::Admin;
+pub use admin::{ADMIN_VARIABLE, Admin};
 pub use adopt::{Adopted, adopt};
 pub use adoption::{Adoption, Values};
 pub use choices::Choices;
@@ -52,6 +52,7 @@ pub use files::hide_from_git;
 pub use files::{check_unused, read_text};
 pub use host::{Address, Host, address_in, check_name};
 pub use init::{archive_location, init};
+pub use issue::host_names;
 pub use listing::{ClientFolder, MemberFolder};
 pub use login::Login;
 pub use port::Port;

@@ -40,8 +40,8 @@ pub struct Surveyor {
     pub members: Vec<MemberSurvey>,
     /// The given endpoints that have answered, with the ids of their members.
     pub endpoints: Vec<(String, u64)>,
-    /// Those of them at which advised commands can run.
-    client_urls: Vec<(String, u64)>,
+    /// Those of them at which advised commands can run, and the hosts of the admin folder.
+    given: inspect::Given,
 }
 
 /// Why a member has not answered at any of its URLs.
@@ -63,7 +63,7 @@ impl Surveyor {
             with_password = Some(client.clone());
             client = client.without_credentials()?;
         }
-        let (clients, members, endpoints, client_urls) = Default::default();
+        let (clients, members, endpoints, given) = Default::default();
         let has_credentials = session.credentials.is_some();
         Ok(Surveyor {
             client,
@@ -75,7 +75,7 @@ impl Surveyor {
             clients,
             members,
             endpoints,
-            client_urls,
+            given,
         })
     }
 
@@ -132,7 +132,9 @@ impl Surveyor {
             match answer {
                 Ok((client, answer)) => {
                     self.endpoints.push((endpoint.clone(), answer.observation.id));
-                    self.client_urls.extend(answer.serves_clients.then(|| (endpoint.clone(), answer.observation.id)));
+                    if answer.serves_clients {
+                        self.given.endpoints.push((endpoint.clone(), answer.observation.id));
+                    }
                     self.clients.insert(answer.observation.id, client);
                     answers.push(answer);
                 }
@@ -192,7 +194,10 @@ impl Surveyor {
                 answer.observation
             });
         }
-        let mut diagnosis = inspect::diagnose_at(&mut members, &self.members, &self.client_urls);
+
+        let admin = std::env::var_os(provision::ADMIN_VARIABLE).filter(|path| !path.is_empty());
+        self.given.hosts = admin.map(|path| provision::host_names(path.as_ref())).unwrap_or_default();
+        let mut diagnosis = inspect::diagnose_with(&mut members, &self.members, &self.given);
         for finding in &mut diagnosis.findings {
             self.protect_credentials(finding, &members);
             (finding.advice, finding.command) = (advice::text(&finding.advice), advice::command(&finding.command));

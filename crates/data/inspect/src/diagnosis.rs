@@ -6,6 +6,7 @@ use proto::etcdserverpb::Member;
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, MemberSurvey, Observation};
 
+use crate::findings::Given;
 use crate::histories::Histories;
 use crate::words::{count, list};
 use crate::{findings, rates};
@@ -28,17 +29,16 @@ pub fn members_of(list: Vec<Member>) -> Vec<MemberSurvey> {
 ///
 /// Members with another history than the [judged](crate::judged) one do not count for the quorum, and have no lag.
 pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diagnosis {
-    diagnose_at(members, previous, &[])
+    diagnose_with(members, previous, &Given::default())
 }
 
-/// Like [`diagnose`], with the client URLs that the user has given, and the ids of the members that have answered there.
-/// A member list may lack the URLs of another history.
-pub fn diagnose_at(members: &mut [MemberSurvey], previous: &[MemberSurvey], endpoints: &[(String, u64)]) -> Diagnosis {
+/// Like [`diagnose`], with what the user's side knows.
+pub fn diagnose_with(members: &mut [MemberSurvey], previous: &[MemberSurvey], given: &Given) -> Diagnosis {
     let histories = Histories::of(members);
     let is_judged = |member: &&MemberSurvey| histories.others.iter().all(|other| other.id != member.id);
     let previous: Vec<MemberSurvey> = previous.iter().filter(is_judged).cloned().collect();
     let withheld: Vec<_> = members.iter_mut().map(|it| histories.has(it).then(|| it.observation.take())?).collect();
-    let diagnosis = diagnose_history(members, &previous, &histories, endpoints);
+    let diagnosis = diagnose_history(members, &previous, &histories, given);
     for (member, observation) in members.iter_mut().zip(withheld) {
         let Some(it) = observation else { continue };
         member.set_state(match it.has_leader {
@@ -56,7 +56,7 @@ fn diagnose_history(
     members: &mut [MemberSurvey],
     previous: &[MemberSurvey],
     histories: &Histories,
-    endpoints: &[(String, u64)],
+    given: &Given,
 ) -> Diagnosis {
     let observations = || members.iter().filter_map(|member| member.observation.as_ref());
     let committed = observations().map(|observation| observation.committed).max().unwrap_or(0);
@@ -92,9 +92,9 @@ fn diagnose_history(
         spare: if has_leader && has_list { (running - cut_off).saturating_sub(quorum) as u32 } else { 0 },
         ..Diagnosis::default()
     };
-    diagnosis.summary = summary(members, histories, &diagnosis, has_leader, has_list);
+    diagnosis.summary = summary(members, histories, given, &diagnosis, has_leader, has_list);
     let cluster =
-        findings::Cluster { members, previous, histories, endpoints, diagnosis: &diagnosis, has_leader, has_list };
+        findings::Cluster { members, previous, histories, given, diagnosis: &diagnosis, has_leader, has_list };
     let transfers = findings::transfers(&cluster).into_iter().map(|(.., sentence)| sentence).collect();
     (diagnosis.findings, diagnosis.transfers) = (findings::all(&cluster), transfers);
     diagnosis.findings.sort_by_key(|finding| Reverse(finding.severity));
@@ -143,6 +143,7 @@ fn state(member: &MemberSurvey, members: &[MemberSurvey], previous: &[MemberSurv
 fn summary(
     members: &[MemberSurvey],
     histories: &Histories,
+    given: &Given,
     diagnosis: &Diagnosis,
     has_leader: bool,
     has_list: bool,
@@ -168,7 +169,7 @@ fn summary(
     }
     parts.extend(new.iter().map(|member| match findings::tls_error(members, member) {
         Some(_) => format!("member {} cannot join because of a TLS error", member.name),
-        None => format!("{} has not started", findings::new_member(members, member)),
+        None => format!("{} has not started", findings::new_member(member, &given.hosts)),
     }));
     // A voter that hangs stays connected for a while, and counts as available.
     let may_hang = members.iter().any(|it| !it.is_learner && it.state() != State::Unreachable && !it.error.is_empty());

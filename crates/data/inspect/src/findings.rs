@@ -19,6 +19,7 @@ mod successors;
 pub use availability::client_tls_advice;
 pub(crate) use availability::{is_stuck, transfers};
 pub use backups::RETAIN_SECONDS_MIN;
+pub use cluster::Given;
 pub(crate) use cluster::{Cluster, is_new};
 pub use cluster::{rejection, tls_error};
 pub(crate) use identities::new_member;

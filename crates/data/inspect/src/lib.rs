@@ -22,11 +22,11 @@ pub mod words;
 
 use std::time::SystemTime;
 
-pub use diagnosis::{diagnose, diagnose_at, members_of};
+pub use diagnosis::{diagnose, diagnose_with, members_of};
 pub use events::events;
 pub use findings::{
-    BORING_CLIENTS, CERTIFICATE_WARNING_SECONDS, REPEATS_SECONDS, RETAIN_SECONDS_MIN, client_tls_advice, identities_of,
-    production, rejection, replaces, tls_error, used_certificates,
+    BORING_CLIENTS, CERTIFICATE_WARNING_SECONDS, Given, REPEATS_SECONDS, RETAIN_SECONDS_MIN, client_tls_advice,
+    identities_of, production, rejection, replaces, tls_error, used_certificates,
 };
 pub use histories::{are_apart, judged};
 pub use metrics::{measure_clock, observe};

@@ -48,7 +48,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("rollout", "provision archive config peer net telemetry inspect offline member quorate-client proto"),
     ("cmdline", "inspect quorate-client proto"),
     ("etcdutl", "cmdline rollout provision past changes archive inspect quorate-client offline"),
-    ("etcdctl", "etcdutl cmdline config past changes archive inspect offline quorate-client proto"),
+    ("etcdctl", "etcdutl cmdline config past provision changes archive inspect offline quorate-client proto"),
     (
         "etcd",
         "quorate api config node traces net telemetry etcdctl etcdutl cmdline quorate-client member disk proxy grpc \

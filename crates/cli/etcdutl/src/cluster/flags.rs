@@ -120,7 +120,7 @@ pub fn words(matches: &ArgMatches) -> Result<Vec<String>> {
 }
 
 pub fn admin_path(matches: &ArgMatches) -> Result<Option<PathBuf>> {
-    let variable = || std::env::var_os("ETCDUTL_ADMIN").filter(|path| !path.is_empty()).map(PathBuf::from);
+    let variable = || std::env::var_os(provision::ADMIN_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from);
     Ok(non_empty(&ADMIN, matches)?.map(PathBuf::from).or_else(variable))
 }
 

@@ -207,7 +207,7 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
                 finding(
                     "not-started",
                     severity,
-                    format!("{} has not started", super::new_member(cluster.members, member)),
+                    format!("{} has not started", super::new_member(member, &cluster.given.hosts)),
                     evidence,
                     (&advice, &command),
                 )

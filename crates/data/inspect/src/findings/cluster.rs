@@ -1,5 +1,7 @@
 //! What the rules look at, and how they state a finding.
 
+use std::collections::BTreeMap;
+
 use proto::quoratepb::finding::Severity;
 use proto::quoratepb::{Counters, Diagnosis, Finding, MemberSurvey, Observation};
 
@@ -18,14 +20,23 @@ pub(super) const HASHES: &str = "etcdctl endpoint hashkv --cluster -w table";
 pub(super) const KEEP_DATA: &str =
     "Move the data of a member aside before you replace it, and keep it: it may have writes that the others lack";
 
+/// What only the user's side knows about a cluster.
+#[derive(Debug, Default)]
+pub struct Given {
+    /// Client URLs that the user has given, with the ids of the members that have answered there. A member list may
+    /// lack the URLs of another history.
+    pub endpoints: Vec<(String, u64)>,
+    /// The names of the hosts in the admin folder, by their peer URLs.
+    pub hosts: BTreeMap<String, String>,
+}
+
 /// A survey with its derived states.
 pub(crate) struct Cluster<'a> {
     /// Those with another history have no observation here.
     pub members: &'a [MemberSurvey],
     pub previous: &'a [MemberSurvey],
     pub histories: &'a Histories,
-    /// Client URLs that the user has given, with the ids of the members that have answered there.
-    pub endpoints: &'a [(String, u64)],
+    pub given: &'a Given,
     /// Without findings.
     pub diagnosis: &'a Diagnosis,
     pub has_leader: bool,

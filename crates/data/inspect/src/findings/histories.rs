@@ -92,8 +92,8 @@ pub(super) fn choices(cluster: &Cluster<'_>) -> Vec<Finding> {
     let is_connected = |id| cluster.observed().any(|(_, it)| it.links.get(&id) == Some(&true));
     let is_judged =
         |it: &&MemberSurvey| !cluster.histories.has(it) && (it.observation.is_some() || is_connected(it.id));
-    let own = Side::new(cluster.members.iter().filter(is_judged).collect(), cluster.endpoints);
-    let other = Side::new(cluster.histories.others.iter().collect(), cluster.endpoints);
+    let own = Side::new(cluster.members.iter().filter(is_judged).collect(), &cluster.given.endpoints);
+    let other = Side::new(cluster.histories.others.iter().collect(), &cluster.given.endpoints);
     let concerns = |report: &&OtherHistory| own.members.iter().chain(&other.members).any(|it| is_about(report, it));
     let shared = own.reports.iter().chain(&other.reports).copied().filter(concerns);
     let shared = shared.map(|it| it.shared_revision).filter(|revision| *revision > 0).min();
@@ -335,7 +335,8 @@ mod tests {
         let findings = found(&mut members, &CHOICES);
         assert_eq!(findings[1].command, "ETCDCTL_ENDPOINTS=client1 etcdctl alarm disarm");
         assert_eq!(findings[2].command, "ETCDCTL_ENDPOINTS=URL etcdctl member replace 1 peer1");
-        let findings = crate::diagnose_at(&mut members, &[], &[("given3".to_owned(), 3)]).findings;
+        let given = crate::Given { endpoints: vec![("given3".to_owned(), 3)], ..crate::Given::default() };
+        let findings = crate::diagnose_with(&mut members, &[], &given).findings;
         assert_eq!(findings[2].command, "ETCDCTL_ENDPOINTS=given3 etcdctl member replace 1 peer1");
     }
 

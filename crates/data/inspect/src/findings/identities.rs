@@ -1,6 +1,6 @@
 //! Findings about the certificates of clients, and about the hosts of `etcdutl cluster`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::quoratepb::finding::Severity::{Critical, Note, Warning};
 use proto::quoratepb::{ClientCertificate, Finding, Identities, MemberSurvey, Observation};
@@ -156,17 +156,10 @@ pub(super) fn shared_keys(members: &[MemberSurvey]) -> Option<Finding> {
     })
 }
 
-/// How to call a member that has not started. The member list lacks its name, but the members know all hosts.
-pub(crate) fn new_member(members: &[MemberSurvey], member: &MemberSurvey) -> String {
-    let hosts = members.iter().filter_map(identities_of).flat_map(|it| &it.hosts);
-    let mut names: Vec<&str> = hosts.filter_map(|host| host.split('/').nth(1)).collect();
-    names.retain(|name| members.iter().all(|it| it.name != *name));
-    names.sort_unstable();
-    names.dedup();
-
-    let nameless = Vec::from_iter(members.iter().filter(|it| it.name == syntax::hex(it.id)));
-    match (&names[..], &nameless[..]) {
-        ([name], [only]) if only.id == member.id => format!("{name} (member {})", member.name),
+/// How to call a member that has not started. The member list lacks its name, unless it is an initial one.
+pub(crate) fn new_member(member: &MemberSurvey, hosts: &BTreeMap<String, String>) -> String {
+    match member.peer_urls.iter().find_map(|url| hosts.get(url)) {
+        Some(host) if member.name == syntax::hex(member.id) => format!("{host} (member {})", member.name),
         _ => format!("member {}", member.name),
     }
 }
