@@ -26,7 +26,9 @@ impl Payload {
         let server = Some(own.with_file_name("etcd")).filter(|path| path.is_file());
 
         let mut found = vec![Payload::read(given.or(server.as_deref()).unwrap_or(&own))?];
-        found.extend(Payload::read(&own).ok().filter(|own| own.digest != found[0].digest));
+        if found[0].path != own {
+            found.extend(Payload::read(&own).ok().filter(|own| own.digest != found[0].digest));
+        }
         Ok(found)
     }
 

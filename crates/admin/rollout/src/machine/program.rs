@@ -1,7 +1,7 @@
 //! Examines and installs programs. One file acts as `etcd`, `etcdctl` and `etcdutl`, by the name that it is given.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -19,6 +19,7 @@ use crate::wire::{self, Offer, Program};
 const VERSION: &str = "Quorate Version: ";
 /// Temporary copies go here, because the usual places often allow no programs.
 const SCRATCH: &str = "/usr/local/lib";
+const PIECE_BYTES: u64 = 1 << 16;
 
 /// A program or a package that is ready for installation.
 pub struct Offered {
@@ -106,9 +107,24 @@ pub fn previous(path: &Path) -> PathBuf {
 
 /// Tells that from the content of the file, because a foreign program must never be run.
 pub fn is_quorate(path: &Path) -> bool {
-    let has_banner =
-        |bytes: Vec<u8>| bytes.starts_with(b"\x7fELF") && memmem::find(&bytes, VERSION.as_bytes()).is_some();
-    path.is_file() && fs::read(path).is_ok_and(has_banner)
+    path.is_file() && File::open(path).and_then(|mut file| has_banner(&mut file)).unwrap_or(false)
+}
+
+/// Reads in pieces, because a program has tens of megabytes.
+fn has_banner(program: &mut dyn Read) -> io::Result<bool> {
+    let mut window = Vec::with_capacity(VERSION.len() + PIECE_BYTES as usize);
+    program.take(PIECE_BYTES).read_to_end(&mut window)?;
+    if !window.starts_with(b"\x7fELF") {
+        return Ok(false);
+    }
+
+    while memmem::find(&window, VERSION.as_bytes()).is_none() {
+        window.drain(..window.len().saturating_sub(VERSION.len()));
+        if program.take(PIECE_BYTES).read_to_end(&mut window)? == 0 {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Examines a file that was on the host before. It runs only if it is Quorate, and with no more rights than its owner.
@@ -145,4 +161,21 @@ pub fn has_package() -> bool {
 /// The error for an installation without an offer.
 pub fn none_offered() -> Error {
     Error::Failed("no program was offered".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_banner_is_found_anywhere_in_a_program() {
+        let piece = PIECE_BYTES as usize;
+        for gap in [0, piece - 10, piece, 3 * piece - 5] {
+            let program = [b"\x7fELF", &vec![0; gap][..], VERSION.as_bytes()].concat();
+
+            assert!(has_banner(&mut &program[..]).unwrap());
+            assert!(!has_banner(&mut &program[1..]).unwrap());
+            assert!(!has_banner(&mut &program[..program.len() - 1]).unwrap());
+        }
+    }
 }
