@@ -20,7 +20,7 @@ pub enum Phase {
 /// What is known about another voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
-    /// It is not connected, and has not answered.
+    /// It has not answered, and is connected neither to this member nor to another that stops.
     Down,
     /// It is connected, but has not answered.
     Silent,
@@ -48,7 +48,8 @@ impl Report {
         self.stays() || matches!(self, Report::Answered { phase: Phase::Waiting, has_leader: true, .. })
     }
 
-    fn is_stopping(&self) -> bool {
+    /// Whether it was asked to stop.
+    pub fn is_stopping(&self) -> bool {
         matches!(self, Report::Answered { phase: Phase::Waiting | Phase::Closing, .. })
     }
 

@@ -213,6 +213,9 @@ pub struct SafeStop {
     /// What keeps it running. Empty during its delay.
     #[prost(string, tag = "2")]
     pub obstacle: ::prost::alloc::string::String,
+    /// The members that hold a stream to it. They run, even if it cannot connect to them.
+    #[prost(uint64, repeated, tag = "3")]
+    pub callers: ::prost::alloc::vec::Vec<u64>,
 }
 /// The state of a member, as it reports it.
 #[derive(Clone, PartialEq, ::prost::Message)]

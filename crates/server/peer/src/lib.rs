@@ -277,6 +277,12 @@ impl Peers {
         self.transport.remotes.load().members.get(&id)?.active_since()
     }
 
+    /// The members that hold a stream to this one. That does not depend on whether this one knows their addresses.
+    pub fn callers(&self) -> Vec<MemberId> {
+        let remotes = self.transport.remotes.load();
+        remotes.members.values().filter(|it| it.has_stream(frame::StreamKind::Message)).map(|it| it.id).collect()
+    }
+
     /// The time at which a member became unreachable. `None` if it is reachable, or has never been.
     pub fn lost_since(&self, id: MemberId) -> Option<Instant> {
         self.transport.remotes.load().members.get(&id)?.lost_since()

@@ -24,7 +24,8 @@ struct Progress(Mutex<Option<SafeStop>>);
 
 /// How far [`await_safe_stop`] has come. `None` before it has begun.
 pub fn safe_stop_progress(handle: &Handle) -> Option<SafeStop> {
-    handle.extension::<Progress>().0.lock().clone()
+    let progress = handle.extension::<Progress>().0.lock().clone()?;
+    Some(SafeStop { callers: handle.peers().callers().iter().map(|id| id.0).collect(), ..progress })
 }
 
 /// Resolves after `delay`, as soon as this member is not needed. Resolves at once if `delay` is zero.
@@ -34,13 +35,16 @@ pub async fn await_safe_stop(handle: &Handle, delay: Duration) {
     }
 
     let announce = |is_closing, obstacle: &str| {
-        *handle.extension::<Progress>().0.lock() = Some(SafeStop { is_closing, obstacle: obstacle.to_owned() });
+        let progress = SafeStop { is_closing, obstacle: obstacle.to_owned(), ..SafeStop::default() };
+        *handle.extension::<Progress>().0.lock() = Some(progress);
     };
     announce(false, "");
     tracing::info!(?delay, "serving on until load balancers have dropped this member (--safe-stop-delay)");
 
     let began = Instant::now();
-    let (mut has_had_quorum, mut last_useful, mut warnings) = (false, began, Throttle::new(LOG_INTERVAL));
+    let mut has_had_quorum = false;
+    let mut last_useful = began;
+    let mut warnings = Throttle::new(LOG_INTERVAL);
     let mut stopping = BTreeSet::new();
     loop {
         let mut others = reports(handle, &mut stopping).await;
@@ -79,39 +83,61 @@ pub async fn await_safe_stop(handle: &Handle, delay: Duration) {
 /// Asks all other voters. `stopping` remembers those that have said so, because they fall silent before they are down.
 async fn reports(handle: &Handle, stopping: &mut BTreeSet<MemberId>) -> Vec<(MemberId, Report)> {
     let others = handle.view().voters().into_iter().filter(|id| *id != handle.settings().member_id);
-    let mut reports = join_all(others.map(async |id| (id, report(handle, id).await))).await;
+    let answers = join_all(others.map(async |id| (id, ask(handle, id).await))).await;
 
-    for (id, report) in &mut reports {
-        match report {
-            Report::Answered { phase: Phase::Running, .. } => drop(stopping.remove(id)),
-            Report::Answered { .. } => drop(stopping.insert(*id)),
-            Report::Silent | Report::Down if stopping.contains(id) => {
-                *report = assumed(Phase::Closing, false);
-            }
-            Report::Silent | Report::Down => {}
+    // A voter with a new address serves through the streams that it has opened, while the DNS still has its old one.
+    let mut callers: BTreeSet<MemberId> = handle.peers().callers().into_iter().collect();
+    for (_, answer) in &answers {
+        if let Answer::Quorate(observation) = answer {
+            callers.extend(observation.safe_stop.iter().flat_map(|it| &it.callers).copied().map(MemberId));
         }
+    }
+
+    let mut reports = Vec::new();
+    for (id, answer) in answers {
+        let is_connected = handle.peers().active_since(id).is_some();
+        let report = match answer {
+            Answer::Quorate(observation) => answered(&observation),
+            Answer::Etcd => assumed(Phase::Running, is_connected),
+            Answer::None if stopping.contains(&id) => assumed(Phase::Closing, false),
+            Answer::None if is_connected || callers.contains(&id) => Report::Silent,
+            Answer::None => Report::Down,
+        };
+
+        if report.is_stopping() {
+            stopping.insert(id);
+        } else {
+            stopping.remove(&id);
+        }
+        reports.push((id, report));
     }
     reports
 }
 
-async fn report(handle: &Handle, id: MemberId) -> Report {
-    let answer = timeout(ANSWER_TIMEOUT, handle.peers().inspect(id, &PeerRequest::default())).await;
-    let is_connected = handle.peers().active_since(id).is_some();
+enum Answer {
+    Quorate(Box<Observation>),
+    /// etcd tells nothing about itself.
+    Etcd,
+    None,
+}
 
+async fn ask(handle: &Handle, id: MemberId) -> Answer {
+    let answer = timeout(ANSWER_TIMEOUT, handle.peers().inspect(id, &PeerRequest::default())).await;
     match answer.ok().and_then(Result::ok).map(|body| body.map(Observation::decode)) {
-        Some(Some(Ok(it))) if it.id == id.0 => Report::Answered {
-            phase: it
-                .safe_stop
-                .map_or(Phase::Running, |it| if it.is_closing { Phase::Closing } else { Phase::Waiting }),
-            has_leader: it.has_leader,
-            serves: !it.is_unready,
-            unreached: it.links.iter().filter(|(_, is_up)| !**is_up).map(|(id, _)| MemberId(*id)).collect(),
-        },
-        // etcd tells nothing about itself.
-        Some(None) => assumed(Phase::Running, is_connected),
-        _ if is_connected => Report::Silent,
-        _ => Report::Down,
+        Some(Some(Ok(it))) if it.id == id.0 => Answer::Quorate(Box::new(it)),
+        Some(None) => Answer::Etcd,
+        _ => Answer::None,
     }
+}
+
+fn answered(observation: &Observation) -> Report {
+    let phase = match &observation.safe_stop {
+        None => Phase::Running,
+        Some(progress) if progress.is_closing => Phase::Closing,
+        Some(_) => Phase::Waiting,
+    };
+    let unreached = observation.links.iter().filter(|(_, is_up)| !**is_up).map(|(id, _)| MemberId(*id)).collect();
+    Report::Answered { phase, has_leader: observation.has_leader, serves: !observation.is_unready, unreached }
 }
 
 fn assumed(phase: Phase, serves: bool) -> Report {
