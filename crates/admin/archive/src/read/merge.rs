@@ -64,15 +64,19 @@ pub struct Layout {
 impl Layout {
     /// Keeps the rows that a member at `revision` has after a compaction to `compacted`.
     pub fn of(rows: &Rows, revision: i64, compacted: i64) -> Result<Layout, Error> {
-        let (mut slots, mut detached) = (Vec::<Slot>::new(), BTreeSet::new());
-        let (mut lease_ids, mut lease_places) = (Vec::<i64>::new(), HashMap::<i64, u32>::default());
+        let mut slots: Vec<Slot> = Vec::new();
+        let mut detached = BTreeSet::new();
+        let mut lease_ids: Vec<i64> = Vec::new();
+        let mut lease_places: HashMap<i64, u32> = HashMap::default();
         // The slot of each key's newest row.
         let mut newest: HashMap<KeyDigest, u32> = HashMap::default();
         let narrow = |place: usize| u32::try_from(place).map_err(|_| Error::Data("there are too many rows".to_owned()));
 
         for row in rows.until(revision)? {
             let row = row?;
-            let (main, key, place) = (row.revision.main, key_digest(&row.key), narrow(slots.len())?);
+            let main = row.revision.main;
+            let key = key_digest(&row.key);
+            let place = narrow(slots.len())?;
             let lease = *lease_places.entry(fields(&row).lease).or_insert_with_key(|id| {
                 lease_ids.push(*id);
                 lease_ids.len() as u32 - 1

@@ -123,7 +123,8 @@ pub(super) fn volume(cluster: &Cluster<'_>) -> Vec<Finding> {
 
     let fitting = it.volume_bytes.saturating_sub(SPARE_BYTES) / DISK_FACTOR;
     let severity = if it.size_in_use_bytes as f64 >= QUOTA_WARNING * fitting as f64 { Warning } else { Note };
-    let (size, quota) = (si(it.volume_bytes), si(it.quota_bytes));
+    let size = si(it.volume_bytes);
+    let quota = si(it.quota_bytes);
     let evidence = format!(
         "{} has {size}, but needs {} to catch up or to repair its data at the quota of {quota}",
         member.name,

@@ -106,7 +106,9 @@ fn exec(cluster: &Cluster, line: &str) -> String {
 #[track_caller]
 fn exec_in(cluster: &Cluster, pod: &Value, line: &str) -> String {
     let mut words: Vec<&str> = line.split(' ').collect();
-    words.extend(PATIENT.iter().filter(|_| line.starts_with("etcdctl")));
+    if line.starts_with("etcdctl") {
+        words.extend(PATIENT);
+    }
     let output = cluster.exec(pod, &words);
     assert!(output.status.success(), "`{line}` in {}: {output:?}", pod["metadata"]["name"]);
     String::from_utf8(output.stdout).unwrap()

@@ -152,7 +152,8 @@ impl Cluster<'_> {
 
     /// Like [`Cluster::helm`], and returns the output.
     pub fn helm_output(&self, arguments: &[&str]) -> Result<String, String> {
-        let (mut helm, output) = (self.node.client("helm"), self.image.path(&unique_name()));
+        let mut helm = self.node.client("helm");
+        let output = self.image.path(&unique_name());
         helm.args(["--namespace", self.namespace]).args(arguments);
         let log = Log::new(output).with_timeout(STEP_TIMEOUT);
         let stopped = log.wait_for_exit(&mut log.spawn(&mut helm).unwrap());
@@ -197,7 +198,8 @@ impl Cluster<'_> {
         await_that(&format!("{size} pods are ready and up to date"), || {
             let sets = self.api.list(&format!("apis/apps/v1/namespaces/{}/statefulsets", self.namespace));
             let Some(set) = sets.first() else { return false };
-            let (status, pods) = (&set["status"], self.pods("etcd"));
+            let status = &set["status"];
+            let pods = self.pods("etcd");
             status["observedGeneration"] == set["metadata"]["generation"]
                 && ["replicas", "readyReplicas", "updatedReplicas"].iter().all(|&count| status[count] == size)
                 && pods.len() == size

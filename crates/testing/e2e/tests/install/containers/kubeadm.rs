@@ -61,7 +61,9 @@ fn deployments_go_on_through_the_loss_of_the_leader() {
     let endpoints = (0..3).map(client_url).collect::<Vec<_>>().join(",");
 
     let start = |number: usize| {
-        let (peers, clients, data) = (peer_url(number), client_url(number), image.path(&format!("m{number}")));
+        let peers = peer_url(number);
+        let clients = client_url(number);
+        let data = image.path(&format!("m{number}"));
         let flags = format!(
             "--name=m{number} --data-dir={} --initial-cluster={list} --listen-peer-urls={peers} \
              --initial-advertise-peer-urls={peers} --listen-client-urls={clients} --advertise-client-urls={clients} \

@@ -11,7 +11,8 @@ const NEEDED: &str = "no quorum would remain without";
 fn a_rollout_waits_for_a_dns_cache() {
     with_dns_cache(30, |cluster| {
         assert!(deploy(cluster, "install", &["--wait"]));
-        let (ids, before) = (await_members(cluster, 3), containers(cluster));
+        let ids = await_members(cluster, 3);
+        let before = containers(cluster);
 
         cluster.under_writes(|| {
             assert!(upgrade(cluster, "autoCompactionRetention=2h"));
