@@ -1,51 +1,131 @@
 //! `etcdutl chart-hook STEP`: steps of the Helm chart's hooks, whose image has no shell. Only that chart runs them.
+//!
+//! The variables `PREVIOUS_*` are entries of the ConfigMap of a running release, if those exist.
 
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use cmdline::dispatch::block_on;
 use cmdline::fail::{Exit, Failure, Result};
-use cmdline::out;
+use quorate_client::{Client, Config};
 
-/// This is below the deadline of a hook.
+/// These are below the deadline of a hook.
 const STOP_TIMEOUT: Duration = Duration::from_secs(200);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-const INTERVAL: Duration = Duration::from_millis(200);
+/// The pause before a new attempt. A proxy may close each connection at once.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+const ENABLE_AUTH: &str = "authentication is off, so a new password would have no effect, and an exposed Service would \
+                           give everyone full access. Run `etcdctl user add root` with the password of the root Secret, \
+                           and `etcdctl auth enable`. Then sync again";
 
 /// Runs the step, if this process was started for one.
 pub fn run_if_called() -> Option<Result<()>> {
     let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [_, "chart-hook", "check-clients", advice] => Some(check_clients(advice)),
-        [_, "chart-hook", "await-stop", addresses @ ..] => Some(await_stop(addresses)),
+        [_, "chart-hook", "check-auth", endpoint, variables @ ..] => Some(check_auth(endpoint, variables)),
+        [_, "chart-hook", "await-stop", addresses @ ..] => Some(await_stop(addresses, STOP_TIMEOUT)),
         _ => None,
     }
 }
 
-/// Fails if a running release would lose clients. The variables are entries of its ConfigMap, if those exist.
-fn check_clients(advice: &str) -> Result<()> {
-    let is_new = std::env::var_os("PREVIOUS_MEMBERS").is_none();
-    let was_closed = std::env::var_os("PREVIOUS_CLIENTS").is_some_and(|clients| clients == "namespace");
-    if is_new || was_closed { Ok(()) } else { Err(Failure::new(Exit::Error, advice)) }
+fn is_new_release() -> bool {
+    std::env::var_os("PREVIOUS_MEMBERS").is_none()
 }
 
-/// Waits until nothing listens at these addresses. It never fails, because the cluster is down by then, and each
-/// member checks whether it may run beside the etcd that is left.
-fn await_stop(addresses: &[&str]) -> Result<()> {
-    let listens = |address: &&&str| {
-        address
-            .to_socket_addrs()
-            .into_iter()
-            .flatten()
-            .any(|it| TcpStream::connect_timeout(&it, CONNECT_TIMEOUT).is_ok())
-    };
+fn has_value(variable: &str, value: &str) -> bool {
+    std::env::var_os(variable).is_some_and(|found| found == value)
+}
 
-    let began = Instant::now();
-    while let Some(address) = addresses.iter().find(listens) {
-        if began.elapsed() > STOP_TIMEOUT {
-            out::warning(&format!("a member still runs at {address}"));
-            break;
-        }
-        std::thread::sleep(INTERVAL);
+/// Fails if a running release would lose clients.
+fn check_clients(advice: &str) -> Result<()> {
+    if is_new_release() || has_value("PREVIOUS_CLIENTS", "namespace") {
+        return Ok(());
+    }
+    Err(Failure::new(Exit::Error, advice))
+}
+
+/// Fails if a running release without authentication gains something that needs it. Each variable tells whether the
+/// release has had one of those things before.
+fn check_auth(endpoint: &str, variables: &[&str]) -> Result<()> {
+    if is_new_release() || variables.iter().all(|variable| has_value(variable, "true")) {
+        return Ok(());
+    }
+
+    let config = Config::to([endpoint]).with_timeout(REQUEST_TIMEOUT);
+    let status = block_on(async { Ok(Client::new(config)?.auth_status().await?) }).map_err(|failure| {
+        failure.because("cannot check that authentication is on; sync again when the members serve")
+    })?;
+    if status.enabled { Ok(()) } else { Err(Failure::new(Exit::Error, ENABLE_AUTH)) }
+}
+
+/// Waits until nothing listens at these addresses.
+fn await_stop(addresses: &[&str], timeout: Duration) -> Result<()> {
+    let deadline = Instant::now() + timeout;
+    for address in addresses {
+        await_closed_port(address, deadline).map_err(|error| {
+            let advice = "No volume was changed. When the old pods are gone, repeat the upgrade";
+            Failure::new(Exit::Error, format!("the old member at {address} may still run: {error}. {advice}"))
+        })?;
     }
     Ok(())
+}
+
+fn await_closed_port(address: &str, deadline: Instant) -> io::Result<()> {
+    loop {
+        let reason = match connect(address) {
+            Ok(None) => return Ok(()),
+            Ok(Some(mut stream)) => {
+                // The read ends when the member exits, or closes the idle connection. The next attempt tells which.
+                stream
+                    .set_read_timeout(Some(deadline.saturating_duration_since(Instant::now()).max(RETRY_INTERVAL)))?;
+                let _ = io::Read::read(&mut stream, &mut [0]);
+                io::Error::other("it accepts connections")
+            }
+            Err(error) => error,
+        };
+
+        if Instant::now() >= deadline {
+            return Err(reason);
+        }
+        std::thread::sleep(RETRY_INTERVAL);
+    }
+}
+
+/// `None` if the pod has lost its name, or its port does not answer. A failure of the DNS shows neither.
+fn connect(address: &str) -> io::Result<Option<TcpStream>> {
+    match os::resolve(address) {
+        Ok(found) => Ok(found.iter().find_map(|it| TcpStream::connect_timeout(it, CONNECT_TIMEOUT).ok())),
+        Err(error) if os::is_unknown_host(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn the_wait_fails_until_the_member_has_stopped() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+
+        let failure = await_stop(&[&address], Duration::ZERO).unwrap_err();
+        assert!(failure.text.unwrap().contains("may still run: it accepts connections"));
+
+        // The first connection is that of the wait above.
+        let member = std::thread::spawn(move || assert_eq!(listener.incoming().take(2).count(), 2));
+        await_stop(&[&address], STOP_TIMEOUT).unwrap();
+        member.join().unwrap();
+    }
+
+    #[test]
+    fn a_failed_lookup_is_no_stopped_member() {
+        assert!(await_stop(&["no-port"], Duration::ZERO).is_err());
+    }
 }

@@ -152,7 +152,7 @@ containers:
     command: {{ toJson $arguments }}
     terminationMessagePolicy: FallbackToLogsOnError
     env:
-      {{- range $variable, $key := dict "PREVIOUS_MEMBERS" "list" "PREVIOUS_CLIENTS" "clients" }}
+      {{- range $variable, $key := dict "PREVIOUS_MEMBERS" "list" "PREVIOUS_CLIENTS" "clients" "PREVIOUS_PASSWORD" "password" "PREVIOUS_EXPOSED" "exposed" }}
       - name: {{ $variable }}
         valueFrom:
           configMapKeyRef: { name: {{ include "quorate.fullname" $ }}-members, key: {{ $key }}, optional: true }

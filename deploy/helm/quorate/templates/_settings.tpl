@@ -220,6 +220,7 @@ says that nobody has chosen the last.
 {{- $chosen := get (dict "true" "all" "false" "labelled" "namespace" "namespace") (toString $it.networkPolicy.allowExternal) -}}
 {{- $hasOpenPolicy := or $it.tls.enabled $it.takeOverBitnami $it.standsForBitnami -}}
 {{- $_ := set $it "isOpenByDefault" (or $hasOpenPolicy $it.root) -}}
+{{- $_ = set $it "isExposed" (or (ne ($it.service.type | default "ClusterIP") "ClusterIP") (not (empty $it.service.externalIPs))) -}}
 {{- $_ = set $it "isOpenByPassword" (and $it.root (not $hasOpenPolicy) (not $chosen)) -}}
 {{- $_ = set $it "isClosedByDefault" (and $it.networkPolicy.enabled (not $chosen) (not $it.isOpenByDefault)) -}}
 {{- $_ = set $it "clients" (ternary "namespace" (and $it.networkPolicy.enabled $chosen | default "all") (not (empty $it.isClosedByDefault))) -}}

@@ -1,7 +1,6 @@
 {{- /* A release without TLS or a password is not opened by mistake, and a running one loses no clients by surprise. */}}
 {{- include "quorate.prepare" . }}
-{{- $service := .Settings.service }}
-{{- $isExposed := or (ne ($service.type | default "ClusterIP") "ClusterIP") $service.externalIPs }}
+{{- $isExposed := .Settings.isExposed }}
 {{- $policy := .Settings.networkPolicy }}
 {{- $isMeant := or (eq (toString $policy.allowExternal) "true") (and $policy.enabled $policy.extraIngress) }}
 {{- if and $isExposed (not .Settings.isOpenByDefault) (not $isMeant) }}
@@ -17,12 +16,26 @@
 {{- end }}
 {{- end }}
 
+{{- $needsAuth := list }}
+{{- if .Settings.root }}{{ $needsAuth = append $needsAuth "PREVIOUS_PASSWORD" }}{{ end }}
+{{- if and $isExposed (not $isMeant) }}{{ $needsAuth = append $needsAuth "PREVIOUS_EXPOSED" }}{{ end }}
+{{- if and $needsAuth .Values.takeOverBitnami (not (or .Values.returnToBitnami .Live.own .Live.foreign .Live.claims)) }}
+---
+# Under Argo CD, the chart cannot see that a password or an exposed Service is new, and the members enable no authentication.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "quorate.hook" (list . "-check-auth" "pre-install,pre-upgrade" -1 "before-hook-creation,hook-succeeded") | nindent 2 }}
+{{- $pod := include "quorate.chartHook" (concat (list . "check-auth" (include "quorate.endpoint" .)) $needsAuth) }}
+spec: {{- include "quorate.job" (list . $pod) | nindent 2 }}
+{{- end }}
+
 {{- if and .Settings.isClosedByDefault (not .Values.plainManifest) }}
 {{- if or .Live.own .Live.list }}
 {{- if and (or .Live.own .Live.claims) (ne (toString (.Live.record.data).clients) "namespace") }}
 {{- fail (include "quorate.chooseClients" .) }}
 {{- end }}
 {{- else }}
+---
 # Argo CD renders every release as new, so this makes the same check in the cluster.
 apiVersion: batch/v1
 kind: Job

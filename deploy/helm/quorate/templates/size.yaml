@@ -8,6 +8,8 @@ metadata: {{- include "quorate.metadata" (list . "-members" (dict "annotations" 
 data:
   list: {{ include "quorate.members" . }}
   clients: {{ .Settings.clients }}
+  password: {{ not (empty .Settings.root) | quote }}
+  exposed: {{ quote .Settings.isExposed }}
 {{- $hooks := dict "pre-install,pre-upgrade,pre-rollback" "list" }}
 {{- /* A list that has outlasted its claims, or a return to Bitnami's chart, describes no cluster. A later one does. */}}
 {{- if or .Live.foreign (and .Live.list (not .Live.claims)) }}

@@ -46,6 +46,10 @@ spec:
   replicas: 0
   {{- include "quorate.statefulSet" $ }}
 {{- end }}
+{{- end }}
+
+{{- /* After this hook has failed, the old StatefulSet is gone, and the list does not exist yet. */}}
+{{- if or .Live.foreign (not .Live.list) }}
 ---
 # Helm does not wait for the old pods, and etcd's leader takes long to stop without its followers.
 apiVersion: batch/v1

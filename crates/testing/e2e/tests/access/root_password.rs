@@ -51,3 +51,26 @@ async fn an_existing_root_without_that_password_is_not_locked_out() {
     member.start();
     assert!(put(member, "").starts_with("OK\n"));
 }
+
+#[tokio::test]
+async fn the_hook_of_the_chart_asks_for_authentication_only_when_a_password_is_new() {
+    let cluster = Cluster::start("chart-hook", 1, &["--bcrypt-cost=4"]).await;
+    let endpoint = cluster.members[0].endpoint();
+    let check = |variables: &[(&str, &str)]| {
+        let mut hook = command::new(ours("etcdutl"));
+        hook.args(["chart-hook", "check-auth", &endpoint, "PREVIOUS_PASSWORD"]).envs(variables.iter().copied());
+        command::run(&mut hook, b"").status.success()
+    };
+    let running = ("PREVIOUS_MEMBERS", "a=http://a:2380");
+
+    assert!(check(&[]));
+    assert!(check(&[running, ("PREVIOUS_PASSWORD", "true")]));
+    assert!(!check(&[running, ("PREVIOUS_PASSWORD", "false")]));
+    assert!(!check(&[running]));
+
+    for line in ["user add root:secret", "auth enable"] {
+        let mut etcdctl = command::new(ours("etcdctl"));
+        command::succeed(etcdctl.args(["--endpoints", &endpoint, "--command-timeout=40s"]).args(line.split(' ')), b"");
+    }
+    assert!(check(&[running, ("PREVIOUS_PASSWORD", "false")]));
+}

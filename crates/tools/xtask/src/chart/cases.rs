@@ -64,8 +64,9 @@ const RENDERED: &[(&[&str], Parts)] = &[
     (&["tls.enabled=true"], &[OPEN, "!check-clients"]),
     (&["auth.rbac.existingSecret=root,service.type=LoadBalancer"], &[CLOSED, "name: etcd-open", "!quorate/unprotected: ", "--initial-root-password-file"]),
     (&["service.type=LoadBalancer,networkPolicy.allowExternal=false,networkPolicy.extraIngress[0].a=b"], &["- a: b"]),
-    (&["takeOverBitnami=true,auth.rbac.existingSecret=root"], &["--check-settings", "!--initial-root-password-file"]),
-    (&[TAKEOVER, "service.type=NodePort"], &[OPEN, "!check-clients"]),
+    (&["takeOverBitnami=true,auth.rbac.existingSecret=root"], &["--check-settings", "!--initial-root-password-file", r#":2379","PREVIOUS_PASSWORD"]"#, r#"password: "true""#]),
+    (&[TAKEOVER, "service.type=NodePort"], &[OPEN, "!check-clients", r#":2379","PREVIOUS_EXPOSED"]"#, r#"exposed: "true""#]),
+    (&[TAKEOVER, "service.type=NodePort,networkPolicy.allowExternal=true"], &["!check-auth"]),
     (&["networkPolicy.allowExternalEgress=false"], &["[Ingress, Egress]", "port: 53"]),
 
     (&[TAKEOVER], &["etcd-0.etcd-headless.default.svc.cluster.local:2380", "runAsUser: 1001", "retention=0 ", "preferredDuring"]),

@@ -81,7 +81,8 @@ fn another_namespace_reaches_a_release_only_when_its_pods_have_a_password() {
                 String::from_utf8_lossy(&output.stderr).into_owned()
             }
         };
-        let (service, peer) = ("etcd.storage.svc:2379", "etcd-0.etcd-peers.storage.svc:2380");
+        let service = "etcd.storage.svc:2379";
+        let peer = "etcd-0.etcd-peers.storage.svc:2380";
 
         await_that("the namespace is served", || try_port(cluster, service) == "served");
         await_that("another is refused", || try_port(&other, service).contains(REFUSED));
@@ -104,7 +105,7 @@ fn admitted(cluster: &Cluster) -> Value {
 
 /// Does what Argo CD documents for a sync: it renders without the cluster, runs the early hooks, and applies the rest.
 /// The error is the output of the hooks.
-fn sync(cluster: &Cluster, flags: &[&str]) -> Result<(), String> {
+pub(super) fn sync(cluster: &Cluster, flags: &[&str]) -> Result<(), String> {
     let objects = render(cluster, flags);
     let mut hooks: Vec<_> =
         objects.iter().filter(|it| hook_of(it).is_some_and(|it| it.contains("pre-install"))).collect();

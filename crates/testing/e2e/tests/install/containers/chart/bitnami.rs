@@ -1,6 +1,7 @@
 //! Releases of Bitnami's chart are taken over, and given back. `compat/charts/bitnami` stands in for that chart, and
 //! runs etcd 3.5.1, whose data could diverge in a mixed cluster.
 
+use super::access::sync;
 use super::{
     apply_secret, assert_fails, await_members, await_name, containers, deploy, deploy_chart, exec, hook_states,
     lose_volume, uninstall, upgrade,
@@ -114,6 +115,14 @@ fn the_real_state_of_authentication_and_the_real_variables_decide() {
             assert!(upgrade(cluster, setting));
         }
 
+        // Under Argo CD, a hook refuses what would need authentication.
+        await_members(cluster, 1);
+        let running = [TAKE_OVER, DOMAIN, "--set=replicaCount=1"];
+        for setting in ["--set=auth.rbac.existingSecret=root", "--set=auth.rbac.create=false,service.type=NodePort"] {
+            let output = sync(cluster, &[&running[..], &[setting]].concat()).unwrap_err();
+            assert!(output.contains("authentication is off"), "{output}");
+        }
+
         // A password that comes later is meant.
         assert!(upgrade(cluster, "auth.rbac.create=true"));
         await_members(cluster, 1);
@@ -201,7 +210,8 @@ fn stand_in() -> PathBuf {
 /// Its image is Quorate's, with the real etcd beside it.
 #[track_caller]
 fn install_bitnami(cluster: &Cluster, values: &[&str]) {
-    let (root, etcd) = (cluster.image.file(""), testkit::etcd_3_5("etcd"));
+    let root = cluster.image.file("");
+    let etcd = testkit::etcd_3_5("etcd");
     cluster.kubelet.build_image("localhost/bitnami:3.5.1", &[(&root, "/"), (&etcd, "/opt/etcd")]);
     deploy_chart(cluster, "install", &stand_in(), values).unwrap();
 }
