@@ -2,7 +2,7 @@
 //!
 //! The variables `PREVIOUS_*` are entries of the ConfigMap of a running release, if those exist.
 
-use std::io;
+use std::io::{self, Read};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -14,13 +14,21 @@ use quorate_client::{Client, Config};
 const STOP_TIMEOUT: Duration = Duration::from_secs(200);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// This covers two lost packets.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// A node that vanishes closes no connection.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before a new attempt. A proxy may close each connection at once.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-const ENABLE_AUTH: &str = "authentication is off, so a new password would have no effect, and an exposed Service would \
-                           give everyone full access. Run `etcdctl user add root` with the password of the root Secret, \
-                           and `etcdctl auth enable`. Then sync again";
+const UNUSED_PASSWORD: &str = "authentication is off, so the password would have no effect. Run `etcdctl user add root` \
+                               with that password and `etcdctl auth enable`, or set auth.rbac.create=false";
+const OPEN_SERVICE: &str = "authentication is off, so everyone who reaches the exposed Service has full access. Enable \
+                            it and give the release root's password, or set networkPolicy.allowExternal=true";
+const UNKNOWN_AUTH: &str = "cannot check that authentication is on. If this sync mends the members, run it without \
+                            hooks, and check `etcdctl auth status` afterwards";
+const REPEAT_UPGRADE: &str = "No volume was changed. When the old pods are gone, repeat the upgrade. Give it the value \
+                              `resources`, because the old StatefulSet is gone too";
 
 /// Runs the step, if this process was started for one.
 pub fn run_if_called() -> Option<Result<()>> {
@@ -52,27 +60,33 @@ fn check_clients(advice: &str) -> Result<()> {
 /// Fails if a running release without authentication gains something that needs it. Each variable tells whether the
 /// release has had one of those things before.
 fn check_auth(endpoint: &str, variables: &[&str]) -> Result<()> {
-    if is_new_release() || variables.iter().all(|variable| has_value(variable, "true")) {
-        return Ok(());
-    }
+    let gained = variables.iter().find(|variable| !has_value(variable, "true"));
+    let advice = match gained {
+        _ if is_new_release() => return Ok(()),
+        None => return Ok(()),
+        Some(&"PREVIOUS_PASSWORD") => UNUSED_PASSWORD,
+        Some(_) => OPEN_SERVICE,
+    };
 
     let config = Config::to([endpoint]).with_timeout(REQUEST_TIMEOUT);
-    let status = block_on(async { Ok(Client::new(config)?.auth_status().await?) }).map_err(|failure| {
-        failure.because("cannot check that authentication is on; sync again when the members serve")
-    })?;
-    if status.enabled { Ok(()) } else { Err(Failure::new(Exit::Error, ENABLE_AUTH)) }
+    let status = block_on(async { Ok(Client::new(config)?.auth_status().await?) });
+    let is_enabled = status.map_err(|failure| failure.because(UNKNOWN_AUTH))?.enabled;
+    if is_enabled { Ok(()) } else { Err(Failure::new(Exit::Error, advice)) }
 }
 
-/// Waits until nothing listens at these addresses.
+/// Waits until nothing listens at these addresses. They are tried at the same time, because the cluster is down.
 fn await_stop(addresses: &[&str], timeout: Duration) -> Result<()> {
     let deadline = Instant::now() + timeout;
-    for address in addresses {
+    let wait = |address: &str| {
         await_closed_port(address, deadline).map_err(|error| {
-            let advice = "No volume was changed. When the old pods are gone, repeat the upgrade";
-            Failure::new(Exit::Error, format!("the old member at {address} may still run: {error}. {advice}"))
-        })?;
-    }
-    Ok(())
+            Failure::new(Exit::Error, format!("the old member at {address} may still run: {error}. {REPEAT_UPGRADE}"))
+        })
+    };
+
+    std::thread::scope(|scope| {
+        let waits: Vec<_> = addresses.iter().map(|address| scope.spawn(|| wait(address))).collect();
+        waits.into_iter().try_for_each(|thread| thread.join().expect("waiting does not panic"))
+    })
 }
 
 fn await_closed_port(address: &str, deadline: Instant) -> io::Result<()> {
@@ -80,10 +94,9 @@ fn await_closed_port(address: &str, deadline: Instant) -> io::Result<()> {
         let reason = match connect(address) {
             Ok(None) => return Ok(()),
             Ok(Some(mut stream)) => {
-                // The read ends when the member exits, or closes the idle connection. The next attempt tells which.
-                stream
-                    .set_read_timeout(Some(deadline.saturating_duration_since(Instant::now()).max(RETRY_INTERVAL)))?;
-                let _ = io::Read::read(&mut stream, &mut [0]);
+                // The read ends when the member exits. The next attempt tells whether that was the reason.
+                stream.set_read_timeout(Some(READ_TIMEOUT))?;
+                let _ = stream.read(&mut [0]);
                 io::Error::other("it accepts connections")
             }
             Err(error) => error,

@@ -47,9 +47,11 @@ Each template begins with this. It adds two fields to the context, once:
 {{- $_ = set $live (ternary "own" "foreign" $isOwn) . -}}
 {{- end -}}
 {{- /* The pods outlast their StatefulSet while the volumes are enlarged. */ -}}
-{{- $pod := (($live.own).spec).template | default (lookup "v1" "Pod" .Release.Namespace (print $name "-0")) -}}
+{{- range $ordinal := until (ternary 1 7 (not (empty $live.own))) -}}
+{{- $pod := (($live.own).spec).template | default (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $ordinal)) -}}
 {{- range dig "spec" "containers" list $pod -}}
 {{- if has "--data-dir=/var/lib/etcd/data" (.command | default list) }}{{ $_ := set $live "member" . }}{{ end -}}
+{{- end -}}
 {{- end -}}
 {{- $_ := set $live "record" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members")) -}}
 {{- if not $live.own -}}

@@ -1,14 +1,13 @@
 {{- /* A release without TLS or a password is not opened by mistake, and a running one loses no clients by surprise. */}}
 {{- include "quorate.prepare" . }}
-{{- $isExposed := .Settings.isExposed }}
 {{- $policy := .Settings.networkPolicy }}
 {{- $isMeant := or (eq (toString $policy.allowExternal) "true") (and $policy.enabled $policy.extraIngress) }}
-{{- if and $isExposed (not .Settings.isOpenByDefault) (not $isMeant) }}
+{{- if and .Settings.isExposed (not .Settings.isOpenByDefault) (not $isMeant) }}
 {{- fail "this Service would give everyone who reaches it full access; set auth.rbac.existingSecret, or tls.enabled in a new release. Or admit its clients in networkPolicy.extraIngress, or everyone with networkPolicy.allowExternal=true" }}
 {{- end }}
 
 {{- /* A takeover keeps the Service that it finds, but its password may never have been used. */}}
-{{- if and $isExposed .Values.takeOverBitnami (not .Settings.enablesAuth) (not $isMeant) }}
+{{- if and .Settings.isExposed .Values.takeOverBitnami (not .Settings.enablesAuth) (not $isMeant) }}
 {{- with (lookup "v1" "Service" .Release.Namespace (include "quorate.fullname" .)).spec }}
 {{- if and (eq .type "ClusterIP") (not .externalIPs) }}
 {{- fail "this Service gives everyone who reaches it full access, unless `etcdctl auth status` shows that authentication is on; check that, and set networkPolicy.allowExternal=true" }}
@@ -18,7 +17,7 @@
 
 {{- $needsAuth := list }}
 {{- if .Settings.root }}{{ $needsAuth = append $needsAuth "PREVIOUS_PASSWORD" }}{{ end }}
-{{- if and $isExposed (not $isMeant) }}{{ $needsAuth = append $needsAuth "PREVIOUS_EXPOSED" }}{{ end }}
+{{- if and .Settings.isExposed (not $isMeant) }}{{ $needsAuth = append $needsAuth "PREVIOUS_EXPOSED" }}{{ end }}
 {{- if and $needsAuth .Values.takeOverBitnami (not (or .Values.returnToBitnami .Live.own .Live.foreign .Live.claims)) }}
 ---
 # Under Argo CD, the chart cannot see that a password or an exposed Service is new, and the members enable no authentication.

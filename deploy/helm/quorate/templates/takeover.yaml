@@ -48,8 +48,8 @@ spec:
 {{- end }}
 {{- end }}
 
-{{- /* After this hook has failed, the old StatefulSet is gone, and the list does not exist yet. */}}
-{{- if or .Live.foreign (not .Live.list) }}
+{{- /* Old pods may outlast their StatefulSet, as after a failure of this hook. */}}
+{{- if or .Live.foreign (not .Live.member) }}
 ---
 # Helm does not wait for the old pods, and etcd's leader takes long to stop without its followers.
 apiVersion: batch/v1
