@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// A node that vanishes closes no connection.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause before a new attempt. A proxy may close each connection at once.
+/// The least time between attempts. The DNS may fail at once, and a proxy may close each connection at once.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 const UNUSED_PASSWORD: &str = "authentication is off, so the password would have no effect. Run `etcdctl user add root` \
@@ -41,6 +41,7 @@ pub fn run_if_called() -> Option<Result<()>> {
     }
 }
 
+/// Whether this chart has not run yet. That includes the first sync of a takeover.
 fn is_new_release() -> bool {
     std::env::var_os("PREVIOUS_MEMBERS").is_none()
 }
@@ -57,21 +58,32 @@ fn check_clients(advice: &str) -> Result<()> {
     Err(Failure::new(Exit::Error, advice))
 }
 
-/// Fails if a running release without authentication gains something that needs it. Each variable tells whether the
-/// release has had one of those things before.
+/// Fails if a release without authentication gains something that needs it. Each variable tells whether the release
+/// has had one of those things before.
 fn check_auth(endpoint: &str, variables: &[&str]) -> Result<()> {
-    let gained = variables.iter().find(|variable| !has_value(variable, "true"));
-    let advice = match gained {
-        _ if is_new_release() => return Ok(()),
-        None => return Ok(()),
-        Some(&"PREVIOUS_PASSWORD") => UNUSED_PASSWORD,
-        Some(_) => OPEN_SERVICE,
-    };
+    let gains = |variable| variables.contains(&variable) && !has_value(variable, "true");
+    // The takeover itself keeps a password that Bitnami's scripts never used.
+    let gains_password = gains("PREVIOUS_PASSWORD") && !is_new_release();
+    if !gains_password && !gains("PREVIOUS_EXPOSED") {
+        return Ok(());
+    }
 
-    let config = Config::to([endpoint]).with_timeout(REQUEST_TIMEOUT);
-    let status = block_on(async { Ok(Client::new(config)?.auth_status().await?) });
-    let is_enabled = status.map_err(|failure| failure.because(UNKNOWN_AUTH))?.enabled;
-    if is_enabled { Ok(()) } else { Err(Failure::new(Exit::Error, advice)) }
+    if requires_login(endpoint).map_err(|failure| failure.because(UNKNOWN_AUTH))? {
+        return Ok(());
+    }
+    Err(Failure::new(Exit::Error, if gains_password { UNUSED_PASSWORD } else { OPEN_SERVICE }))
+}
+
+/// Tries a read, because etcd's own members tell the status of authentication only to root.
+fn requires_login(endpoint: &str) -> Result<bool> {
+    block_on(async {
+        let client = Client::new(Config::to([endpoint]).with_timeout(REQUEST_TIMEOUT))?;
+        match client.kv().get("health").await {
+            Ok(_) => Ok(false),
+            Err(error) if error.has_message("etcdserver: user name is empty") => Ok(true),
+            Err(error) => Err(error.into()),
+        }
+    })
 }
 
 /// Waits until nothing listens at these addresses. They are tried at the same time, because the cluster is down.
@@ -91,6 +103,7 @@ fn await_stop(addresses: &[&str], timeout: Duration) -> Result<()> {
 
 fn await_closed_port(address: &str, deadline: Instant) -> io::Result<()> {
     loop {
+        let start = Instant::now();
         let reason = match connect(address) {
             Ok(None) => return Ok(()),
             Ok(Some(mut stream)) => {
@@ -105,7 +118,7 @@ fn await_closed_port(address: &str, deadline: Instant) -> io::Result<()> {
         if Instant::now() >= deadline {
             return Err(reason);
         }
-        std::thread::sleep(RETRY_INTERVAL);
+        std::thread::sleep(RETRY_INTERVAL.saturating_sub(start.elapsed()));
     }
 }
 

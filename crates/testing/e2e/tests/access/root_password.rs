@@ -1,6 +1,12 @@
 //! `--initial-root-password-file` and `ETCDCTL_PASSWORD_FILE`
 
+use std::path::PathBuf;
+
 use testkit::{Cluster, Member, command, http1, ours};
+
+/// The variables that tell the chart's hook what a release has had.
+const PASSWORD: &str = "PREVIOUS_PASSWORD";
+const EXPOSED: &str = "PREVIOUS_EXPOSED";
 
 fn put(member: &Member, user: &str) -> String {
     let mut etcdctl = command::new(ours("etcdctl"));
@@ -53,24 +59,45 @@ async fn an_existing_root_without_that_password_is_not_locked_out() {
 }
 
 #[tokio::test]
-async fn the_hook_of_the_chart_asks_for_authentication_only_when_a_password_is_new() {
-    let cluster = Cluster::start("chart-hook", 1, &["--bcrypt-cost=4"]).await;
+async fn the_hook_of_the_chart_asks_for_authentication_only_when_a_password_or_an_exposure_is_new() {
+    try_the_hook("chart-hook", testkit::our_program()).await;
+}
+
+#[cfg(feature = "all")]
+mod with_etcd {
+    /// At the first sync of a takeover, Bitnami's members still run.
+    #[tokio::test]
+    async fn the_hook_of_the_chart_sees_whether_etcd_requires_a_login() {
+        super::try_the_hook("chart-hook-3.5", testkit::etcd_3_5("etcd")).await;
+        super::try_the_hook("chart-hook-3.7", testkit::etcd_3_7("etcd")).await;
+    }
+}
+
+async fn try_the_hook(title: &str, program: PathBuf) {
+    let mut cluster = Cluster::plan_of(title, vec![program], &["--bcrypt-cost=4"]);
+    cluster.start_first(1).await;
     let endpoint = cluster.members[0].endpoint();
-    let check = |variables: &[(&str, &str)]| {
+    let passes = |needs: &[&str], variables: &[(&str, &str)]| {
         let mut hook = command::new(ours("etcdutl"));
-        hook.args(["chart-hook", "check-auth", &endpoint, "PREVIOUS_PASSWORD"]).envs(variables.iter().copied());
+        hook.args(["chart-hook", "check-auth", &endpoint]).args(needs).envs(variables.iter().copied());
         command::run(&mut hook, b"").status.success()
     };
     let running = ("PREVIOUS_MEMBERS", "a=http://a:2380");
 
-    assert!(check(&[]));
-    assert!(check(&[running, ("PREVIOUS_PASSWORD", "true")]));
-    assert!(!check(&[running, ("PREVIOUS_PASSWORD", "false")]));
-    assert!(!check(&[running]));
+    // Only the password may be without effect at a takeover.
+    assert!(passes(&[PASSWORD], &[]));
+    assert!(!passes(&[EXPOSED], &[]));
+    assert!(!passes(&[PASSWORD, EXPOSED], &[]));
+    for need in [PASSWORD, EXPOSED] {
+        assert!(passes(&[need], &[running, (need, "true")]));
+        assert!(!passes(&[need], &[running, (need, "false")]));
+        assert!(!passes(&[need], &[running]));
+    }
 
     for line in ["user add root:secret", "auth enable"] {
         let mut etcdctl = command::new(ours("etcdctl"));
         command::succeed(etcdctl.args(["--endpoints", &endpoint, "--command-timeout=40s"]).args(line.split(' ')), b"");
     }
-    assert!(check(&[running, ("PREVIOUS_PASSWORD", "false")]));
+    assert!(passes(&[PASSWORD, EXPOSED], &[]));
+    assert!(passes(&[PASSWORD, EXPOSED], &[running]));
 }

@@ -105,7 +105,15 @@ fn the_real_state_of_authentication_and_the_real_variables_decide() {
         assert_fails(cluster, "upgrade", &flags, "etcd-check-settings");
         assert!(hook_states(cluster).contains("give that setting as ETCD_MAX_TXN_OPS"));
 
+        // Under Argo CD, a hook refuses what would need authentication, from the first sync on.
         variables(json!({"ETCD_MAX_TXN_OPS": "500"}));
+        let assert_needs_auth = |setting| {
+            let output = sync(cluster, &[TAKE_OVER, DOMAIN, "--set=replicaCount=1", setting]).unwrap_err();
+            assert!(output.contains("authentication is off"), "{output}");
+        };
+        let exposed = "--set=auth.rbac.create=false,service.type=NodePort";
+        assert_needs_auth(exposed);
+
         assert!(deploy(cluster, "upgrade", &flags));
         await_members(cluster, 1);
         assert_fails(cluster, "upgrade", &["--reuse-values", "--set=service.type=NodePort"], "etcdctl auth status");
@@ -115,13 +123,9 @@ fn the_real_state_of_authentication_and_the_real_variables_decide() {
             assert!(upgrade(cluster, setting));
         }
 
-        // Under Argo CD, a hook refuses what would need authentication.
         await_members(cluster, 1);
-        let running = [TAKE_OVER, DOMAIN, "--set=replicaCount=1"];
-        for setting in ["--set=auth.rbac.existingSecret=root", "--set=auth.rbac.create=false,service.type=NodePort"] {
-            let output = sync(cluster, &[&running[..], &[setting]].concat()).unwrap_err();
-            assert!(output.contains("authentication is off"), "{output}");
-        }
+        assert_needs_auth("--set=auth.rbac.existingSecret=root");
+        assert_needs_auth(exposed);
 
         // A password that comes later is meant.
         assert!(upgrade(cluster, "auth.rbac.create=true"));
