@@ -69,16 +69,23 @@ type Rates = {
   sync_mean?: number;
   sync_p99?: number;
 };
+type ReplicaLag = {
+  /** Absent if the leader has never heard the replica. */
+  revisions?: Int64;
+  seconds?: number;
+};
 type Member = {
   id: Int64;
   name: string;
   client_urls?: string[];
   is_learner?: boolean;
+  is_replica?: boolean;
   observation?: Observation;
   error?: string;
   /** Absent if the member is unreachable. */
   state?: "LEADER" | "FOLLOWER" | "LEARNER" | "NO_LEADER" | "CONNECTED";
   lag?: Int64;
+  replica_lag?: ReplicaLag;
   rates?: Rates;
 };
 /** Absent for a note. */

@@ -23,6 +23,16 @@ test("the headline says that an alarm refuses all writes", async (t) => {
   await sees(headline, "default is the leader");
 });
 
+test("a replica that the leader has never heard is not shown as current", async (t) => {
+  const member = await startMember(t, async () => []);
+  await member.etcdctl("member add r1 --replica --peer-urls=http://127.0.0.1:1");
+
+  const page = await open(t, "cluster");
+  await page.goto(`${member.origin}/console/`);
+  await sees(page, "unknown for");
+  assert.match(await region(page, "Health").innerText(), /1 of 1 voters? available/);
+});
+
 test("members that hang never count as available", async (t) => {
   const leader = await cluster.leader();
   const [member, follower] = NAMES.filter((name) => name !== leader);

@@ -68,6 +68,18 @@ tests:
           - { labels: '{alertname="EtcdCertificateExpiring", severity="warning"}', value: 1 }
           - { labels: '{alertname="EtcdAuditLinesLost", severity="warning"}', value: 1 }
 
+  - name: A replica that stays behind fires once across a change of leader, and one that catches up fires nothing
+    interval: 1m
+    input_series:
+      - { series: 'quorate_replica_lag_seconds{job="etcd", instance="a", replica="r1"}', values: 0+60x5 stale }
+      - { series: 'quorate_replica_lag_seconds{job="etcd", instance="b", replica="r1"}', values: _x6 360+60x4 }
+      - { series: 'quorate_replica_lag_seconds{job="etcd", instance="a", replica="r2"}', values: 0x3 50 50 0x5 }
+    promql_expr_test:
+      - expr: count by (alertname, replica) (last_over_time(ALERTS{alertstate="firing"}[10m]))
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="EtcdReplicaBehind", replica="r1"}', value: 1 }
+
   - name: A short-lived certificate fires only when its renewal is overdue, and its authority fires regardless
     interval: 1m
     input_series:

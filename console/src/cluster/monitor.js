@@ -81,11 +81,12 @@ export function recordFailure(error) {
 }
 
 /** How a member's state is shown. @param {Member} member @returns {{ tone: Tone, label: string }} */
-export function stateOf({ id, state, error }) {
+export function stateOf({ id, state, error, is_replica }) {
   if (!state) return { tone: "bad", label: "Unreachable" };
   if (state === "LEADER") return { tone: "info", label: "Leader" };
   if (state === "NO_LEADER") return { tone: "warn", label: "No leader" };
   if (state === "CONNECTED") return error ? { tone: "warn", label: "No answer" } : { tone: "good", label: "Connected" };
   if (monitor.behind.has(id)) return { tone: "warn", label: "Catching up" };
+  if (is_replica) return { tone: "good", label: "Replica" };
   return { tone: "good", label: state === "LEARNER" ? "Learner" : "Follower" };
 }

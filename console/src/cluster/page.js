@@ -2,7 +2,7 @@
 
 import { visible } from "../lib/bytes.js";
 import { h, patch } from "../lib/dom.js";
-import { clock, count, hexId, latency, number, plural, rate, size } from "../lib/format.js";
+import { clock, count, duration, hexId, latency, number, plural, rate, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { link } from "../lib/route.js";
 import { badge, card, choices, copyable, empty, explain, facts, heading, notice, table } from "../lib/widgets.js";
@@ -91,14 +91,22 @@ export function memberCells(member) {
   return [h("strong", visible(member.name)), h("span", { title: member.error }, badge(tone, label))];
 }
 
+/** @param {ReplicaLag} lag */
+const describeLag = ({ revisions, seconds }) =>
+  revisions === undefined
+    ? `unknown for ${duration(seconds)}`
+    : `${plural(revisions, "revision")}, ${duration(seconds)}`;
+
 /** @param {Member} member */
 function memberRow(member) {
-  const { id, observation: seen, client_urls = [], lag } = member;
+  const { id, observation: seen, client_urls = [], lag, replica_lag: behind } = member;
   const known = [...memberCells(member), h("code", hexId(id)), h("code", visible(client_urls.join(", ")))];
-  if (!seen) return [...known, "–", "–", "–", "–"];
+  // The leader knows this also of a replica that has not answered.
+  const replicaLag = behind && describeLag(behind);
+  if (!seen) return [...known, "–", "–", replicaLag ?? "–", "–"];
   const quota = number(seen.quota_bytes) > 0 && h("span.muted", ` of ${size(seen.quota_bytes)}`);
   const version = visible(`${seen.program ?? ""} ${seen.version ?? ""}`);
-  return [...known, version, count(seen.applied), count(lag), [size(seen.size_bytes), quota]];
+  return [...known, version, count(seen.applied), replicaLag ?? count(lag), [size(seen.size_bytes), quota]];
 }
 
 /** @param {import("../lib/route.js").View} view */

@@ -7,6 +7,7 @@ use proto::etcdserverpb::{
     MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse,
 };
 use proto::methods::path;
+use proto::quoratepb::AddReplicaRequest;
 
 use crate::call::Retry;
 use crate::error::Result;
@@ -26,6 +27,13 @@ impl Client {
     /// Adds a learner, which receives all data but does not vote.
     pub async fn member_add_as_learner(&self, peer_urls: Vec<String>) -> Result<MemberAddResponse> {
         self.add(MemberAddRequest { peer_urls, is_learner: true }).await
+    }
+
+    /// Adds a replica, which is a learner that serves clients and is never promoted automatically. Only Quorate has
+    /// replicas.
+    pub async fn member_add_as_replica(&self, peer_urls: Vec<String>) -> Result<MemberAddResponse> {
+        peer_urls::check(&peer_urls)?;
+        self.unary(path::REPLICA_ADD, Retry::Never, AddReplicaRequest { peer_urls }).await
     }
 
     async fn add(&self, request: MemberAddRequest) -> Result<MemberAddResponse> {

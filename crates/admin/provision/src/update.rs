@@ -182,8 +182,10 @@ fn follow_endpoints(folder: &Path, new: &[String], warn: Warn<'_>) -> Result<()>
     Ok(())
 }
 
+/// Replicas are omitted, because they may be far from the applications.
 pub fn all_client_urls(admin: &Admin, members: &[Member]) -> Vec<String> {
-    let mut urls: Vec<String> = members.iter().flat_map(|member| client_urls(admin, member)).collect();
+    let near = members.iter().filter(|member| !member.is_replica());
+    let mut urls: Vec<String> = near.flat_map(|member| client_urls(admin, member)).collect();
     urls.sort();
     urls
 }

@@ -142,7 +142,7 @@ fn host_status(situation: &Situation, host: &Host, wanted: &Wanted) -> HostStatu
 
 fn state(situation: &Situation, host: &Host, answering: Option<&MemberSurvey>) -> String {
     let text = match (answering, &host.found, situation.presence(host)) {
-        (Some(member), ..) => return member.state().as_str_name().to_lowercase().replace('_', " "),
+        (Some(member), ..) => return inspect::words::state(member),
         (_, Err(Unlinked::Unreachable(_)), _) => "unreachable",
         (_, Err(Unlinked::Unusable(_)), _) => "unknown",
         _ if host.is_pending() && host.has_process() => "not answering",

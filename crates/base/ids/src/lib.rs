@@ -142,6 +142,18 @@ impl MemberId {
     pub fn hex(self) -> String {
         format!("{self:x}")
     }
+
+    /// This id with the mark of a replica: its lower half is the complement of its upper half.
+    ///
+    /// The member list has only etcd's fields, so the id is what tells every later leader that a learner stays one.
+    pub const fn with_replica_mark(self) -> MemberId {
+        MemberId((self.0 >> 32 << 32) | (!self.0 >> 32))
+    }
+
+    /// Whether a learner with this id is a replica. One in 2³² other ids also has the mark.
+    pub const fn has_replica_mark(self) -> bool {
+        self.0 == self.with_replica_mark().0
+    }
 }
 
 macro_rules! format_as_number {
@@ -161,6 +173,15 @@ format_as_number!(LowerHex for Index, Term, MemberId);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_mark_of_a_replica_keeps_its_form() {
+        let id = MemberId(0x8e9e_05c5_2164_694d);
+        assert_eq!(id.with_replica_mark(), MemberId(0x8e9e_05c5_7161_fa3a));
+        assert!(id.with_replica_mark().has_replica_mark());
+        assert!(!id.has_replica_mark());
+        assert!(!MemberId::NONE.has_replica_mark());
+    }
 
     #[test]
     fn ids_print_as_their_numbers() {

@@ -60,7 +60,7 @@ fn describe(DryRun { source, is_running, space, .. }: &DryRun) -> Vec<String> {
         let kind = if member.is_learner { "learner" } else { "voter" };
         format!("{kind} {:x} {} {}", member.id, member.name, member.peer_urls.join(","))
     }));
-    let learners = source.roster.members().filter(|member| member.is_learner).count();
+    let learners = source.roster.members().filter(|member| member.is_ordinary_learner()).count();
     if learners > 1 {
         lines.push(format!("the member needs --max-learners {learners} or more"));
     }

@@ -7,7 +7,7 @@
 //! [`crate::corruption`] compares the chains. The threads of crate `node` and the loop of crate `sim` fetch the reports
 //! every [`CHAIN_CHECK_INTERVAL_MS`](crate::limits::CHAIN_CHECK_INTERVAL_MS) and execute the effects in this order.
 
-use crate::corruption::{Adoption, Comparison, evaluate};
+use crate::corruption::{Adoption, Comparison, Quorum, evaluate};
 use crate::ids::{Index, MemberId};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
@@ -57,20 +57,21 @@ impl ChainDriver {
     pub fn compare(&mut self, view: &View, leader: MemberId, mut reports: BTreeMap<MemberId, Report>) {
         if !reports.is_empty() {
             let (mine, mut members) = (view.chain(), view.roster().members());
-            let has_all_names = members.len() > 0 && members.all(|member| !member.client_urls.is_empty());
+            // No replica is an initial member, so none has a name from the flags.
+            let has_all_names = members.len() > 0 && members.all(|member| member.has_run() || member.is_replica());
             if let Some((index, _)) = mine.links.first()
                 && has_all_names
             {
                 self.published_at = self.published_at.min(*index);
             }
             reports.insert(self.me, mine);
-            self.decide(leader, view.roster().members().len(), &reports);
+            self.decide(leader, &Quorum::of(view.roster()), &reports);
         }
     }
 
-    fn decide(&mut self, leader: MemberId, members: usize, reports: &BTreeMap<MemberId, Report>) {
+    fn decide(&mut self, leader: MemberId, quorum: &Quorum, reports: &BTreeMap<MemberId, Report>) {
         let (undecided, rest_from) = (self.undecided, self.published_at);
-        let verdict = evaluate(Comparison { me: self.me, leader, members, reports, undecided, rest_from });
+        let verdict = evaluate(Comparison { me: self.me, leader, quorum, reports, undecided, rest_from });
         self.undecided = if verdict.undecided { self.undecided + 1 } else { 0 };
         if self.undecided == 1 {
             self.effects.push_back(Effect::Undecided(verdict.index));
@@ -115,7 +116,8 @@ mod tests {
     /// Compares the `hashes` of members 1, 2, … at index 9, in a cluster of three that member 1 leads.
     fn effects(driver: &mut ChainDriver, store: &Store, hashes: &[u64]) -> Vec<Effect> {
         let report = |&keys| Report { base: 0, links: vec![(Index(9), Link { keys, rest: 1 })] };
-        driver.decide(MemberId(1), 3, &(1..).map(MemberId).zip(hashes.iter().map(report)).collect());
+        let quorum = Quorum { members: 3, replicas: Vec::new() };
+        driver.decide(MemberId(1), &quorum, &(1..).map(MemberId).zip(hashes.iter().map(report)).collect());
         std::iter::from_fn(|| driver.next_effect(store.view().alarms())).collect()
     }
 

@@ -200,7 +200,9 @@ impl Core {
             compaction.push(entry.data.len() as u64);
         }
 
-        let mut raft = Raft::new(raft::Config { retain_ticks: config.retain_ticks(0), ..config.raft }, restored);
+        let sends_whole_log = !restored.entries.iter().any(entry::adds_replica);
+        let settings = raft::Config { retain_ticks: config.retain_ticks(0), sends_whole_log, ..config.raft };
+        let mut raft = Raft::new(settings, restored);
         // No watch stream is open yet.
         raft.allow_late_commits(true);
         let conf_state = raft.conf_state();
@@ -530,6 +532,10 @@ impl Core {
     fn tick(&mut self) {
         self.ticks += 1;
         self.raft.tick();
+        // A follower gives up a silent leader when it campaigns. The clients of a replica need the same sign.
+        if self.raft.leader_is_silent() && self.raft.id().has_replica_mark() {
+            self.raft.forget_leader();
+        }
         self.rollback.tick(&self.raft);
         self.update_leader();
         self.health.tick(&mut self.raft, &self.conf_state.voters, self.applied, self.dispatched);
@@ -725,6 +731,9 @@ impl Core {
             assert_eq!(entry.index, self.dispatched + 1, "entries are passed to Store once and in order");
             self.dispatched = entry.index;
             self.sent.dispatched(entry.index, entry.term);
+            if entry::adds_replica(&entry) {
+                self.raft.stop_sending_whole_log();
+            }
 
             let size = entry.data.len() as u64;
             self.compaction.push(size);

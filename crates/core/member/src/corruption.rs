@@ -12,13 +12,13 @@
 //! | missing reports could complete a quorum | wait for a limited time |
 //! | otherwise | an unidentified member (id 0) is corrupt |
 //!
-//! Members that do not respond, have no chain (etcd) or have a different base are skipped. See
-//! `docs/decisions/005-hash-chain.md`.
+//! Members that do not respond, have no chain (etcd) or have a different base are skipped. Replicas are compared, but
+//! are in no quorum. See `docs/decisions/005-hash-chain.md`.
 
 use crate::ids::{Index, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
 use store::chain::{Link, Report};
-use store::{AlarmKind, Alarms};
+use store::{AlarmKind, Alarms, Roster};
 
 /// The member id in an alarm that does not identify the corrupt member, as in etcd.
 pub const UNKNOWN_MEMBER: MemberId = MemberId::NONE;
@@ -33,6 +33,27 @@ pub fn is_marked_corrupt(alarms: &Alarms, me: MemberId) -> bool {
     !alarms.is_empty() && alarms.list(AlarmKind::CORRUPT).iter().any(|alarm| concerned.contains(&alarm.member))
 }
 
+/// The members of which a quorum tells the right data.
+#[derive(Clone, Debug, Default)]
+pub struct Quorum {
+    /// Their number, including ordinary learners and members without a chain.
+    pub members: usize,
+    /// The members that are not among them.
+    pub replicas: Vec<MemberId>,
+}
+
+impl Quorum {
+    /// All members of a roster that are no replicas.
+    pub fn of(roster: &Roster) -> Quorum {
+        let replicas: Vec<MemberId> = roster.replicas().collect();
+        Quorum { members: roster.members().len() - replicas.len(), replicas }
+    }
+
+    fn count(&self, group: &BTreeSet<MemberId>) -> usize {
+        group.iter().filter(|id| !self.replicas.contains(id)).count()
+    }
+}
+
 /// The input of a comparison.
 #[derive(Clone, Copy, Debug)]
 pub struct Comparison<'a> {
@@ -40,8 +61,8 @@ pub struct Comparison<'a> {
     pub me: MemberId,
     /// The leader, or [`MemberId::NONE`] if none is known.
     pub leader: MemberId,
-    /// The number of members, including learners and members without a chain.
-    pub members: usize,
+    /// The members that decide which data is right.
+    pub quorum: &'a Quorum,
     /// The reports of the members that responded, including this one.
     pub reports: &'a BTreeMap<MemberId, Report>,
     /// The number of consecutive [`Verdict::undecided`] comparisons before this one.
@@ -100,7 +121,7 @@ pub fn evaluate(input: Comparison<'_>) -> Verdict {
     }
 
     let groups: Vec<BTreeSet<MemberId>> = groups.into_iter().map(|(_, group)| group).collect();
-    let blame = blame(&groups, input.members);
+    let blame = blame(&groups, input.quorum);
     let undecided = blame == Blame::Undecided;
     let corrupt = match blame {
         Blame::Minority(members) => members,
@@ -125,15 +146,15 @@ pub enum Blame {
     NoQuorum,
 }
 
-/// Judges `groups` that differ from each other, in a cluster of this many `members`.
-pub fn blame(groups: &[BTreeSet<MemberId>], members: usize) -> Blame {
-    let quorum = members / 2 + 1;
+/// Judges `groups` that differ from each other.
+pub fn blame(groups: &[BTreeSet<MemberId>], quorum: &Quorum) -> Blame {
+    let needed = quorum.members / 2 + 1;
     let compared: BTreeSet<MemberId> = groups.iter().flatten().copied().collect();
-    let missing = members.saturating_sub(compared.len());
+    let missing = quorum.members.saturating_sub(quorum.count(&compared));
 
-    match groups.iter().max_by_key(|group| group.len()) {
-        Some(largest) if largest.len() >= quorum => Blame::Minority(compared.difference(largest).copied().collect()),
-        Some(largest) if largest.len() + missing >= quorum => Blame::Undecided,
+    match groups.iter().map(|group| (quorum.count(group), group)).max() {
+        Some((count, largest)) if count >= needed => Blame::Minority(compared.difference(largest).copied().collect()),
+        Some((count, _)) if count + missing >= needed => Blame::Undecided,
         _ => Blame::NoQuorum,
     }
 }
@@ -170,11 +191,15 @@ mod tests {
         Report { base, links: links.iter().map(|&(index, keys)| (Index(index), Link { keys, rest: 1 })).collect() }
     }
 
+    fn without_replicas(members: usize) -> Quorum {
+        Quorum { members, replicas: Vec::new() }
+    }
+
     fn verdict(me: u64, leader: u64, members: usize, reports: &[(u64, Report)]) -> Verdict {
         evaluate(Comparison {
             me: MemberId(me),
             leader: MemberId(leader),
-            members,
+            quorum: &without_replicas(members),
             reports: &reports.iter().map(|(id, report)| (MemberId(*id), report.clone())).collect(),
             undecided: 0,
             rest_from: Index(0),
@@ -219,7 +244,7 @@ mod tests {
             evaluate(Comparison {
                 me: MemberId(2),
                 leader: MemberId(2),
-                members,
+                quorum: &without_replicas(members),
                 reports: &reports,
                 undecided,
                 rest_from: Index(0),
@@ -233,6 +258,19 @@ mod tests {
     }
 
     #[test]
+    fn replicas_are_blamed_like_others_but_are_in_no_quorum() {
+        let quorum = Quorum { members: 3, replicas: [4, 5, 6].map(MemberId).to_vec() };
+        let judge =
+            |groups: [&[u64]; 2]| blame(&groups.map(|ids| ids.iter().copied().map(MemberId).collect()), &quorum);
+        let minority = |ids: &[u64]| Blame::Minority(ids.iter().copied().map(MemberId).collect());
+
+        assert_eq!(judge([&[1, 2], &[3]]), minority(&[3]), "the replicas are cut off");
+        assert_eq!(judge([&[1, 2], &[3, 4, 5, 6]]), minority(&[3, 4, 5, 6]));
+        assert_eq!(judge([&[1, 2, 3, 5], &[4]]), minority(&[4]));
+        assert_eq!(judge([&[1], &[2, 4, 5, 6]]), Blame::Undecided);
+    }
+
+    #[test]
     fn only_keys_are_compared_before_all_names_are_published() {
         let corrupt = |keys, rest_from| {
             let other = Report { base: 0, links: vec![(Index(9), Link { keys, rest: 2 })] };
@@ -240,7 +278,7 @@ mod tests {
             evaluate(Comparison {
                 me: MemberId(1),
                 leader: MemberId(1),
-                members: 2,
+                quorum: &without_replicas(2),
                 reports: &reports,
                 undecided: 0,
                 rest_from,

@@ -42,6 +42,7 @@ pub mod limits;
 pub mod log;
 pub mod migration;
 pub mod rejoin;
+pub mod replica_lag;
 pub mod safe_stop;
 pub mod salvage;
 pub mod start;

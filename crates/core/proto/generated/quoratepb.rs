@@ -131,6 +131,9 @@ pub struct MemberSurvey {
     pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "5")]
     pub is_learner: bool,
+    /// Whether that learner stays one, and serves clients.
+    #[prost(bool, tag = "12")]
+    pub is_replica: bool,
     /// Absent if the member did not answer.
     #[prost(message, optional, tag = "6")]
     pub observation: ::core::option::Option<Observation>,
@@ -149,6 +152,9 @@ pub struct MemberSurvey {
     /// Since the previous survey. Absent without one, and after a restart.
     #[prost(message, optional, tag = "10")]
     pub rates: ::core::option::Option<Rates>,
+    /// Absent unless it is a replica, and the leader has answered.
+    #[prost(message, optional, tag = "13")]
+    pub replica_lag: ::core::option::Option<ReplicaLag>,
 }
 /// Nested message and enum types in `MemberSurvey`.
 pub mod member_survey {
@@ -203,6 +209,16 @@ pub mod member_survey {
             }
         }
     }
+}
+/// What a replica lacks of the leader's data, by its last answer.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct ReplicaLag {
+    /// Absent if it has not answered since the start of the leader's process.
+    #[prost(uint64, optional, tag = "1")]
+    pub revisions: ::core::option::Option<u64>,
+    /// The age of the oldest of them, or the time for which they have been unknown.
+    #[prost(double, tag = "2")]
+    pub seconds: f64,
 }
 /// How far a member has come that stops only when the others do not need it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -378,6 +394,12 @@ pub struct Observation {
     /// The size of the file system of its data directory. 0 if it is unknown.
     #[prost(uint64, tag = "60")]
     pub volume_bytes: u64,
+    /// False for etcd, and for older versions of Quorate. They would treat a replica like any learner.
+    #[prost(bool, tag = "61")]
+    pub knows_replicas: bool,
+    /// For each replica, if this member leads.
+    #[prost(btree_map = "uint64, message", tag = "62")]
+    pub replica_lags: ::prost::alloc::collections::BTreeMap<u64, ReplicaLag>,
 }
 /// The process that runs all members on one machine.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1224,4 +1246,9 @@ pub struct PeerRequest {
     pub event_seconds: u32,
     #[prost(uint32, tag = "4")]
     pub sample_seconds: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddReplicaRequest {
+    #[prost(string, repeated, tag = "1")]
+    pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }

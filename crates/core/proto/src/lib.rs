@@ -10,6 +10,7 @@
 //! This crate defines only encodings. It must never contain stubs, handlers, defaults, validation, I/O or storage.
 
 pub mod methods;
+mod replicas;
 pub mod status;
 
 /// Every file of `proto/` with its imports, as an encoded `FileDescriptorSet`.
@@ -74,7 +75,7 @@ pub mod v3electionpb {
     include!("../generated/v3electionpb.rs");
 }
 
-/// Sizes, health and activity. Only Quorate has this service (`inspect.proto`).
+/// The services that only Quorate has (`inspect.proto`, `replicas.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod quoratepb {
     include!("../generated/quoratepb.rs");

@@ -1,4 +1,4 @@
-//! The RPCs that a member serves, as constants: 52 of etcd, two for reflection and four of Quorate.
+//! The RPCs that a member serves, as constants: 52 of etcd, two for reflection and five of Quorate.
 //!
 //! [`path`] holds the HTTP/2 `:path` of each RPC, for match arms. [`METHODS`] is the same list for iteration. Gateway
 //! routes, metrics and handlers are defined elsewhere and refer to these constants. A test compares the list with the
@@ -172,6 +172,9 @@ pub mod path {
     pub const ACTIVITY: &str = "/quoratepb.Inspect/Activity";
     /// `quoratepb.Inspect.ReportBackup`
     pub const REPORT_BACKUP: &str = "/quoratepb.Inspect/ReportBackup";
+
+    /// `quoratepb.Replicas.Add`
+    pub const REPLICA_ADD: &str = "/quoratepb.Replicas/Add";
 }
 
 const KV: &str = "etcdserverpb.KV";
@@ -186,6 +189,7 @@ const HEALTH: &str = "grpc.health.v1.Health";
 const REFLECTION: &str = "grpc.reflection.v1.ServerReflection";
 const REFLECTION_V1ALPHA: &str = "grpc.reflection.v1alpha.ServerReflection";
 const INSPECT: &str = "quoratepb.Inspect";
+const REPLICAS: &str = "quoratepb.Replicas";
 
 /// Every RPC, in the order of the protocol files: etcd's own six services, then
 /// lock, election, health and reflection, and Quorate's own.
@@ -248,6 +252,7 @@ pub const METHODS: &[Method] = &[
     Method::unary(INSPECT, "Survey", path::SURVEY),
     Method::unary(INSPECT, "Activity", path::ACTIVITY),
     Method::unary(INSPECT, "ReportBackup", path::REPORT_BACKUP),
+    Method::unary(REPLICAS, "Add", path::REPLICA_ADD),
 ];
 
 /// grpc-go's error message for a path that is not served.

@@ -35,6 +35,11 @@ impl Raft {
         self.config.retain_ticks = ticks;
     }
 
+    /// Turns [`Config::sends_whole_log`](crate::Config::sends_whole_log) off.
+    pub fn stop_sending_whole_log(&mut self) {
+        self.config.sends_whole_log = false;
+    }
+
     /// Delivers the result of a fetch: its first entries, or none if they cannot be read.
     pub fn fetched(&mut self, fetch: Fetch, entries: Vec<Entry>) {
         for (entry, index) in entries.iter().zip(fetch.first.onward()) {

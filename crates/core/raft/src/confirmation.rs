@@ -49,23 +49,27 @@ impl Raft {
     /// Binds the read to the current commit index. Answers it, or schedules heartbeats to confirm the leadership.
     pub(crate) fn begin_read(&mut self, request: ReadRequest) {
         let commit = self.commit;
-        let is_confirmed = self.is_quorum_with(request.from);
+        let from = request.from;
+        let is_confirmed = self.is_quorum_with(from);
         let State::Leader(leader) = &mut self.state else {
             unreachable!("only a leader answers reads");
         };
 
         // The member needs this index to serve the read, so it must not be deferred.
-        if let Some(peer) = leader.progress.get_mut(&request.from) {
+        if let Some(peer) = leader.progress.get_mut(&from) {
             peer.await_commit(commit);
         }
         if !is_confirmed {
             leader.reads.add(request, commit);
-            leader.heartbeat = true;
+            leader.read_round = true;
+            // A learner is in no round, and gets the index with a heartbeat of its own.
+            if from != self.config.id && !self.voters.is_voter(from) {
+                self.send_heartbeat(from);
+            }
             return;
         }
 
         // An append tells it the index. The response to a heartbeat makes the leader repeat appends that were lost.
-        let from = request.from;
         let lacks_index = from != self.config.id && request.commit < commit;
         leader.broadcast |= lacks_index;
         self.answer_read(request, commit);

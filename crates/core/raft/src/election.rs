@@ -276,6 +276,7 @@ impl Raft {
             has_deferred_commits: false,
             // Others learn at once that their proposals are bound to this term.
             heartbeat: true,
+            read_round: false,
         }));
         // Entries of earlier terms commit only with one of this term. Without it, they and all reads would wait for the
         // next proposal.

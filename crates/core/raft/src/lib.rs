@@ -115,6 +115,8 @@ pub struct Config {
     /// Ticks for which a leader retains compacted entries for a peer that makes no progress. Zero retains none, so the
     /// driver never gets a [`Fetch`].
     pub retain_ticks: u32,
+    /// Whether a member with an empty log may get all entries from the first. Otherwise it gets a snapshot.
+    pub sends_whole_log: bool,
     /// The seed for election timeouts.
     pub seed: u64,
 }
@@ -135,6 +137,7 @@ impl Config {
             check_quorum: true,
             lazy_commits: false,
             retain_ticks: 0,
+            sends_whole_log: true,
             seed,
         }
     }

@@ -64,7 +64,7 @@ impl Raft {
     }
 
     pub(crate) fn wants_flush(&self) -> bool {
-        matches!(&self.state, State::Leader(leader) if leader.broadcast || leader.heartbeat)
+        matches!(&self.state, State::Leader(leader) if leader.broadcast || leader.heartbeat || leader.read_round)
     }
 
     /// Creates the deferred messages.
@@ -75,7 +75,8 @@ impl Raft {
 
         let broadcast = std::mem::take(&mut leader.broadcast);
         let heartbeat = std::mem::take(&mut leader.heartbeat);
-        if !broadcast && !heartbeat {
+        let read_round = std::mem::take(&mut leader.read_round);
+        if !broadcast && !heartbeat && !read_round {
             return;
         }
 
@@ -85,7 +86,7 @@ impl Raft {
             if broadcast {
                 self.stream_to(to);
             }
-            if heartbeat {
+            if heartbeat || (read_round && self.voters.is_voter(to)) {
                 self.send_heartbeat(to);
             }
         }
@@ -145,7 +146,7 @@ impl Raft {
         let before = peer.next - 1;
         let compacted = self.tail.first() - 1;
         let log_term = if before < compacted { leader.retained.term(before) } else { self.tail.term(before) };
-        let Some(log_term) = log_term else {
+        let Some(log_term) = log_term.filter(|_| before > Index(0) || self.config.sends_whole_log) else {
             self.send_snapshot(to);
             return false;
         };

@@ -119,6 +119,8 @@ pub(crate) struct Leader {
     pub(crate) has_deferred_commits: bool,
     /// The next output must send heartbeats.
     pub(crate) heartbeat: bool,
+    /// The same for the voters alone, whose responses confirm reads.
+    pub(crate) read_round: bool,
 }
 
 impl State {

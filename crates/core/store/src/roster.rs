@@ -44,6 +44,9 @@ pub use json::{
 pub use member::Member;
 use notes::Notes;
 
+/// Each member keeps connections to all others, so their number is limited.
+pub const REPLICAS_MAX: usize = 16;
+
 /// The kind of a raft configuration change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeKind {
@@ -191,6 +194,23 @@ impl Roster {
     /// All members, by ascending id.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
         self.members.values()
+    }
+
+    /// The ids of the replicas, ascending.
+    pub fn replicas(&self) -> impl Iterator<Item = MemberId> + '_ {
+        self.members().filter(|member| member.is_replica()).map(|member| member.id)
+    }
+
+    /// The limit on all learners that the addition of `new` must carry. `flag` is `--max-learners`.
+    ///
+    /// Replicas and ordinary learners never take each other's place. The proposer accounts for that, so that a build
+    /// without replicas applies the entry with the same result.
+    pub fn learners_max_for(&self, new: &Member, flag: usize) -> usize {
+        if new.is_replica() {
+            REPLICAS_MAX + self.members().filter(|member| member.is_ordinary_learner()).count()
+        } else {
+            flag.saturating_add(self.replicas().count())
+        }
     }
 
     /// All members in the format of the client API.

@@ -16,9 +16,11 @@ const SILENCE_SECONDS_MIN: f64 = 0.5;
 
 /// The members of a list, by name, without observations.
 pub fn members_of(list: Vec<Member>) -> Vec<MemberSurvey> {
-    let survey = |Member { id, name, peer_urls, client_urls, is_learner }| {
+    let survey = |member: Member| {
+        let is_replica = member.is_replica();
+        let Member { id, name, peer_urls, client_urls, is_learner } = member;
         let name = if name.is_empty() { syntax::hex(id) } else { name };
-        MemberSurvey { id, name, peer_urls, client_urls, is_learner, ..MemberSurvey::default() }
+        MemberSurvey { id, name, peer_urls, client_urls, is_learner, is_replica, ..MemberSurvey::default() }
     };
     let mut members: Vec<MemberSurvey> = list.into_iter().map(survey).collect();
     members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
@@ -64,8 +66,10 @@ fn diagnose_history(
     let state =
         |member| if histories.has(member) { State::Unreachable } else { state(member, members, previous, leader) };
     let states: Vec<State> = members.iter().map(state).collect();
+    let replica_lags = observations().find(|it| it.id == leader).map(|it| it.replica_lags.clone()).unwrap_or_default();
     for (member, state) in members.iter_mut().zip(states) {
         member.set_state(state);
+        member.replica_lag = replica_lags.get(&member.id).copied().filter(|_| member.is_replica);
         member.lag = member.observation.as_ref().map_or(0, |observation| committed.saturating_sub(observation.applied));
         member.rates = rates::readings(member, previous).map(rates::rates);
     }

@@ -1,5 +1,8 @@
 //! Numbers, lists and arguments in sentences.
 
+use proto::quoratepb::member_survey::State;
+use proto::quoratepb::{MemberSurvey, ReplicaLag};
+
 /// `a`, `a and b`, or `a, b and c`.
 pub fn list(names: &[impl AsRef<str>]) -> String {
     let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
@@ -29,6 +32,23 @@ pub fn duration(seconds: f64) -> String {
         ..7200.0 => format!("{:.0} minutes", seconds / 60.0),
         ..172_800.0 => format!("{:.0} hours", seconds / 3600.0),
         _ => format!("{:.0} days", seconds / 86_400.0),
+    }
+}
+
+/// Such as `120 revisions, 3.0 s`. The time is no more precise than a second.
+pub fn replica_lag(lag: ReplicaLag) -> String {
+    let time = if lag.seconds < 0.5 { "0 s".to_owned() } else { duration(lag.seconds) };
+    match lag.revisions {
+        Some(revisions) => format!("{}, {time}", count(revisions, "revision")),
+        None => format!("unknown for {time}"),
+    }
+}
+
+/// The state of a member in lower case, such as `no leader`.
+pub fn state(member: &MemberSurvey) -> String {
+    match member.state() {
+        State::Learner if member.is_replica => "replica".to_owned(),
+        state => state.as_str_name().to_lowercase().replace('_', " "),
     }
 }
 

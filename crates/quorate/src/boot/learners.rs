@@ -21,7 +21,7 @@ pub fn warn_of_many_learners<'a>(config: &Config, members: impl Iterator<Item = 
 }
 
 fn excess<'a>(config: &Config, members: impl Iterator<Item = &'a Member>) -> Option<String> {
-    let learners = members.filter(|member| member.is_learner).count();
+    let learners = members.filter(|member| member.is_ordinary_learner()).count();
     (learners > config.max_learners).then(|| too_many(config, learners))
 }
 

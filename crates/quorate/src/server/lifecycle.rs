@@ -181,6 +181,7 @@ async fn run_member(
         if !handle.is_stopping() {
             spawn(tasks::forget_removal(disk.clone()));
             spawn(tasks::record_cluster_events(handle.clone()));
+            spawn(tasks::measure_replicas(handle.clone()));
             host.ready();
             state.send_modify(|state| state.is_ready = true);
         }

@@ -152,7 +152,7 @@ async fn free_history(
     if !has_compactor {
         return Ok(Some(Obstacle::NoCompactor));
     }
-    if !handle.peers().are_all_quorate() {
+    if may_have_etcd(handle) {
         return Ok(Some(Obstacle::MayHaveEtcd));
     }
 
@@ -180,6 +180,14 @@ async fn free_history(
         compact(handle, revision, bytes).await?;
     }
     Ok(obstacle)
+}
+
+/// A replica counts only if it is known to run etcd, because it may be down for a long time.
+fn may_have_etcd(handle: &Handle) -> bool {
+    let peers = handle.peers();
+    let replicas: Vec<_> = handle.view().roster().replicas().collect();
+    !peers.etcd_members().is_empty()
+        || peers.members().iter().any(|id| !peers.runs_quorate(*id) && !replicas.contains(id))
 }
 
 /// `None` if nothing needs to be freed after all.

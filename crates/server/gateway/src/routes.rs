@@ -60,6 +60,7 @@ pub(crate) const ROUTES: &[(&str, &str)] = &[
     ("/v3/inspect/survey", path::SURVEY),
     ("/v3/inspect/activity", path::ACTIVITY),
     ("/v3/inspect/reportbackup", path::REPORT_BACKUP),
+    ("/v3/replicas/add", path::REPLICA_ADD),
 ];
 
 /// The RPC of a path, which may be percent-encoded.

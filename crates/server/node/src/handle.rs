@@ -10,11 +10,13 @@ mod lease;
 mod leaving;
 mod maintenance;
 mod members;
+mod observation;
 mod old_etcd;
 mod outage;
 mod proposals;
 pub(crate) mod reference;
 mod rejoin;
+mod replicas;
 mod retry_buffer;
 mod v2_expiry;
 mod version;
@@ -22,6 +24,7 @@ mod version;
 pub use error::{Error, Unavailable};
 pub use maintenance::FREE_SHARE;
 pub use members::NewRole;
+pub(crate) use observation::Answer;
 pub use proposals::{Origin, Response};
 pub use retry_buffer::RetryBuffer;
 
@@ -285,6 +288,7 @@ impl Handle {
     pub fn refresh_metrics(&self) {
         let view = self.view();
         metrics::refresh(&self.status(), &view, self.settings(), self.other_histories().len(), self.wait());
+        metrics::refresh_replicas(self.replica_lags().into_iter().map(|(id, lag)| (self.name_of(id), lag)));
         self.peers().refresh_metrics(view.roster().members().map(|member| member.id));
     }
 

@@ -24,7 +24,7 @@ use totals::add;
 pub(crate) use heartbeats::{sending, ticked};
 pub(crate) use requests::Pending;
 pub use requests::{Read, ReadTimer, read};
-pub(crate) use state::refresh;
+pub(crate) use state::{refresh, refresh_replicas};
 pub(crate) use totals::Counted;
 pub(crate) use watches::hub;
 pub use watches::{watch_events_sent, watch_response_sent};

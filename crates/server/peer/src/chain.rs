@@ -1,4 +1,4 @@
-//! Fetches the hash chains of the other members, through a path on the peer port that only Quorate has.
+//! Fetches the hash chains and the revisions of the other members, through a path on the peer port that only Quorate has.
 //!
 //! An etcd member responds with 404, and is then skipped for a while.
 
@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http::{Method, StatusCode};
+use bytes::Bytes;
+use http::{HeaderMap, Method, StatusCode};
 use member::ids::MemberId;
 use store::chain::Report;
 use tokio::task::JoinSet;
 
-use super::other_histories;
 use super::remote::Remote;
 use super::transport::Transport;
+use super::{headers, other_histories};
 use net::http_client::{self, Connection, RequestError};
 
 /// The response body is [`Report::encode`].
@@ -32,9 +33,7 @@ pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> 
     let mut reports = BTreeMap::new();
     while let Some(joined) = requests.join_next().await {
         match joined {
-            Ok((id, Ok(Ok(Some(report))))) => {
-                reports.insert(id, report);
-            }
+            Ok((id, Ok(Ok(Some((_, body)))))) => reports.extend(Report::decode(&body).map(|report| (id, report))),
             Ok((id, Ok(Err(error)))) => {
                 tracing::debug!("remote-peer-id" = %id.hex(), error = %error, "failed to fetch the hash chain of a member");
             }
@@ -45,8 +44,14 @@ pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> 
     reports
 }
 
+/// The revision that a member has applied, which the summary in its response tells.
+pub(super) async fn fetch_revision(transport: &Transport, id: MemberId) -> Option<i64> {
+    let (headers, _) = fetch(transport, &*transport.member(id)?).await.ok()??;
+    headers::summary(&headers).filter(|summary| summary.id == id).map(|summary| summary.lineage.revision)
+}
+
 /// Returns `None` if the member has no chain that can be compared.
-async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>, RequestError> {
+async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<(HeaderMap, Bytes)>, RequestError> {
     if remote.no_chain_until.lock().is_some_and(|until| Instant::now() < until) {
         return Ok(None);
     }
@@ -68,5 +73,5 @@ async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>,
         *remote.no_chain_until.lock() = Some(Instant::now() + UNSUPPORTED_BACKOFF);
         return Ok(None);
     }
-    Ok(Report::decode(&body))
+    Ok(Some((headers, body)))
 }

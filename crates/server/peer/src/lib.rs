@@ -288,11 +288,6 @@ impl Peers {
         self.transport.remotes.load().members.get(&id)?.lost_since()
     }
 
-    /// Whether every other member has connected since this one started, and last did so as Quorate.
-    pub fn are_all_quorate(&self) -> bool {
-        self.transport.remotes.load().members.values().all(|remote| remote.runs_quorate())
-    }
-
     /// Whether a member has connected since this one started, and last did so as Quorate.
     pub fn runs_quorate(&self, id: MemberId) -> bool {
         self.transport.member(id).is_some_and(|remote| remote.runs_quorate())
@@ -374,6 +369,11 @@ impl Peers {
     /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.
     pub async fn chains(&self, timeout: Duration) -> BTreeMap<MemberId, store::chain::Report> {
         chain::fetch_all(&self.transport, timeout).await
+    }
+
+    /// Asks a member which revision it has applied. Returns `None` if that fails. The caller sets the timeout.
+    pub async fn revision_of(&self, id: MemberId) -> Option<i64> {
+        chain::fetch_revision(&self.transport, id).await
     }
 
     /// Fetches HashKV at `revision` from a member, after it has applied all committed entries. Returns `None` if that

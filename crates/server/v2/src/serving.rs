@@ -32,7 +32,7 @@ fn may_have_v2_store(handle: &Handle, view: &View) -> bool {
     let mut others = view.roster().members().filter(|member| member.id != handle.settings().member_id);
     others.any(|member| match handle.peers().version_of(member.id) {
         Some(version) => version < WITHOUT_V2_STORE,
-        // A member without client URLs has never served.
-        None => decided.is_some() && !member.client_urls.is_empty(),
+        // A member without client URLs has never served, and etcd serves nothing as a replica.
+        None => decided.is_some() && !member.client_urls.is_empty() && !member.is_replica(),
     })
 }

@@ -153,6 +153,7 @@ pub const LONG: &[Bounds] = &[
     bounds("late-read", 1, Budget { reads: 2, late: 1, ..NONE }),
     bounds("read-after-crash", 1, Budget { reads: 2, late: 1, crashes: 1, ..NONE }),
     Bounds { members: 4, ..bounds("learner-read", 1, READ) },
+    Bounds { members: 4, ..bounds("replica-write", 1, Budget { resends: 1, reads: 1, ..WRITE }) },
     Bounds { members: 4, voters: 4, ..bounds("four-voters", 1, Budget { changes: 1, ..READ }) },
     Bounds { members: 5, voters: 5, ..bounds("five-voters", 1, Budget { late: 1, ..READ }) },
     narrow(bounds("read-and-change", 1, Budget { changes: 1, slow_stores: 1, ..READ }), 0, &[1]),

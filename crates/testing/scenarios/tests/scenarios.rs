@@ -94,6 +94,7 @@ tests! {
     fn a_follower_catches_up_although_the_leader_changes() => leader_lost_in_catch_up, 4;
     fn the_log_is_bounded_if_a_follower_stops_while_it_catches_up() => follower_lost_in_catch_up, 6;
     fn a_healthy_majority_serves_its_clients_and_keeps_their_leases() => degraded_minority, 36;
+    fn sick_replicas_cost_the_voters_nothing_and_make_no_quorum() => sick_replicas, 6;
     fn a_slow_majority_is_slow_but_works() => slow_majority, 16;
     fn a_healthy_cluster_under_full_load_transfers_nothing() => healthy_under_load, 2;
     fn the_preferred_member_leads_while_it_is_healthy() => preferred_leader, 2;

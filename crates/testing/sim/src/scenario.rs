@@ -64,6 +64,7 @@ pub mod restored_and_read;
 pub mod restored_from_backup;
 pub mod revoked_in_snapshot;
 pub mod rolled_back;
+pub mod sick_replicas;
 pub mod slow_majority;
 pub mod slow_watch_and_compaction;
 pub mod snapshot_during_sweep;
@@ -100,7 +101,7 @@ macro_rules! named {
 }
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 75] = named! {
+pub const ALL: [(&str, Scenario); 76] = named! {
     alarm_for_member_zero, alarm_twice, all_damaged, all_killed, applied_index_mismatch, backlog_on_slow_link,
     behind_on_slow_link, broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk,
     damaged_last_write, damaged_logs, degraded_minority, deletion_near_compaction,
@@ -115,7 +116,7 @@ pub const ALL: [(&str, Scenario); 75] = named! {
     renewal_near_expiry, renewal_races_grant, renewals_at_deposed_etcd, renewals_on_a_hung_disk,
     renewals_on_a_slow_store, repeated_leader_failures, reports_of_exits, response_before_sync, responses_lost,
     restart_on_stalled_disk, restarting_proxies, restored_and_read, restored_from_backup, revoked_in_snapshot,
-    rolled_back, slow_majority, slow_watch_and_compaction, snapshot_during_sweep, stalled_leader, store_behind,
-    torn_tail, two_snapshots, txns_that_fail, unsynced_directory, users_restored, watch_across_snapshot, watch_bytes,
-    watch_from_minus_one, watches_of_every_kind
+    rolled_back, sick_replicas, slow_majority, slow_watch_and_compaction, snapshot_during_sweep, stalled_leader,
+    store_behind, torn_tail, two_snapshots, txns_that_fail, unsynced_directory, users_restored, watch_across_snapshot,
+    watch_bytes, watch_from_minus_one, watches_of_every_kind
 };

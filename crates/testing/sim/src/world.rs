@@ -260,7 +260,10 @@ impl World {
         let mut slots: Vec<Slot> = (0..count).map(|_| Slot::new(&mut rngs.members)).collect();
         if count >= 4 && !plan.is_none() && !settings.repairs && rngs.members.bool() {
             let last = slots.last_mut().expect("there are at least four slots");
-            (last.joins, last.learner) = (true, rngs.members.bool());
+            last.joins = true;
+            if rngs.members.bool() {
+                last.make_replica();
+            }
         }
         let mut ids: Vec<MemberId> = slots.iter().filter(|slot| !slot.joins).map(|slot| slot.id).collect();
         ids.sort_unstable();

@@ -37,6 +37,18 @@ groups:
           description: It serves only serializable reads. Check that the other members run, and that it can reach them.
           manual: docs/guides/availability.md#when-members-fail
 
+      # The leader reports this, also while the replica is down or cut off. The alert outlasts a change of leader.
+      - alert: EtcdReplicaBehind
+        expr: max by (job, replica) (quorate_replica_lag_seconds{job=~".*etcd.*"}) > 30
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The replica {{ $labels.replica }} of {{ $labels.job }} is {{ $value | humanizeDuration }} behind.
+          description: >-
+            Its watches and serializable reads are out of date, and it lacks the latest writes. `etcdctl doctor` shows
+            whether it is down, cut off, or slow.
+          manual: docs/guides/replicas.md#watch-the-lag
+
       - alert: EtcdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job=~".*etcd.*"}[15m]) > 3
         labels: { severity: warning }

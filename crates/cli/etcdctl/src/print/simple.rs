@@ -35,12 +35,12 @@ pub fn bytes(answer: &Answer, style: &Style) -> Vec<u8> {
         Answer::Members(response) => out.rows(rows::members(response)),
         Answer::MemberAdd(response, joining) => {
             let member = response.member.clone().unwrap_or_default();
-            let as_learner = if member.is_learner { " as learner" } else { "" };
-            out.line(&format!(
-                "Member {:16x} added{as_learner} to cluster {:16x}",
-                member.id,
-                cluster(response.header)
-            ));
+            let role = match member.is_learner {
+                true if member.is_replica() => " as replica",
+                true => " as learner",
+                false => "",
+            };
+            out.line(&format!("Member {:16x} added{role} to cluster {:16x}", member.id, cluster(response.header)));
             out.line("");
             out.bytes.extend_from_slice(joining.to_string().as_bytes());
         }

@@ -1,18 +1,13 @@
 //! The members and the findings of a survey, for `doctor` and `top`.
 
 use cmdline::table::Table;
-use inspect::words::{duration, grouped};
+use inspect::words::{duration, grouped, replica_lag, state};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation, Rates};
 use serde_json::{Value, json};
 use syntax::go::size::si;
 
 use super::keys::name;
-
-/// The state in lower case, such as `no leader`.
-fn state(member: &MemberSurvey) -> String {
-    member.state().as_str_name().to_lowercase().replace('_', " ")
-}
 
 /// The name, the state, and the cells that `of` returns for a member that has answered.
 fn table<const N: usize>(
@@ -21,9 +16,19 @@ fn table<const N: usize>(
     of: impl Fn(&MemberSurvey, &Observation) -> [String; N],
 ) -> Table {
     let row = |member: &MemberSurvey| {
-        let cells = member.observation.as_ref().map_or_else(|| ["-"; N].map(str::to_owned), |it| of(member, it));
-        let state = if member.is_learner && member.state() != State::Learner { " (learner)" } else { "" };
-        [name(member.name.as_bytes()), self::state(member) + state].into_iter().chain(cells).collect()
+        let mut cells = member.observation.as_ref().map_or_else(|| ["-"; N].map(str::to_owned), |it| of(member, it));
+        // The leader knows this also of a replica that has not answered.
+        if let Some((lag, column)) = member.replica_lag.zip(titles.iter().position(|title| *title == "lag")) {
+            cells[column] = replica_lag(lag);
+        }
+
+        let role = match member.state() {
+            State::Learner => "",
+            _ if member.is_replica => " (replica)",
+            _ if member.is_learner => " (learner)",
+            _ => "",
+        };
+        [name(member.name.as_bytes()), state(member) + role].into_iter().chain(cells).collect()
     };
     Table { titles: ["member", "state"].into_iter().chain(titles).collect(), rows: members.iter().map(row).collect() }
 }
@@ -105,7 +110,8 @@ pub fn json(members: &[MemberSurvey], diagnosis: &Diagnosis) -> Value {
         json!({
             "id": syntax::hex(it.id), "name": it.name, "client_urls": it.client_urls, "is_learner": it.is_learner,
             "state": state(it), "error": it.error, "lag": it.lag, "status": it.observation.as_ref().map(status),
-            "rates": it.rates.map(rates),
+            "rates": it.rates.map(rates), "is_replica": it.is_replica,
+            "replica_lag": it.replica_lag.map(|lag| json!({"revisions": lag.revisions, "seconds": lag.seconds})),
         })
     };
     json!({

@@ -90,7 +90,8 @@ pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) 
 async fn status_and_list(client: &Client) -> quorate_client::Result<(StatusResponse, Option<MemberListResponse>)> {
     let status = client.status().await?;
     // A learner refuses the list, and the client would retry.
-    let list = if status.is_learner { None } else { client.member_list(MemberListRequest::default()).await.ok() };
+    let list =
+        if status.refuses_clients() { None } else { client.member_list(MemberListRequest::default()).await.ok() };
     Ok((status, list))
 }
 

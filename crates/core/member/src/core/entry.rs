@@ -1,4 +1,4 @@
-//! Converts raft's entries to Store's type.
+//! Converts raft's entries to Store's type, and examines them.
 
 /// Checks that this version can apply an entry from another member.
 ///
@@ -20,4 +20,11 @@ pub(crate) fn store_entry(entry: raft::Entry) -> store::Entry {
         },
         data: entry.data,
     }
+}
+
+/// Whether an entry adds a replica. From there on, the log can have more learners than the `--max-learners` of a later
+/// member of etcd. That one would refuse their additions in a replay, and count its quorums among the wrong voters.
+pub(super) fn adds_replica(entry: &raft::Entry) -> bool {
+    entry.kind.is_change()
+        && store::roster::Command::of(&store_entry(entry.clone())).is_some_and(|it| it.member.is_replica())
 }

@@ -330,9 +330,13 @@ impl Health {
 
     fn leader(&self) -> Leader<'_> {
         let &Health { scale, log, store, priority, ref peers, traffic, .. } = self;
-        let catches_up = |peer: &Peer| peer.gets_snapshot || peer.report.is_some_and(|it| it.is_receiving);
-        let has_heavy_traffic = traffic >= HEAVY_TRAFFIC_BYTES
-            || peers.values().any(|peer| catches_up(peer) && peer.silence < scale.election);
+        let catches_up = |(id, peer): (&MemberId, &Peer)| {
+            // A replica behind a narrow link may receive all the time, without filling the leader's link.
+            let is_replica = !peer.is_voter && id.has_replica_mark();
+            let is_receiving = !is_replica && peer.report.is_some_and(|it| it.is_receiving);
+            (peer.gets_snapshot || is_receiving) && peer.silence < scale.election
+        };
+        let has_heavy_traffic = traffic >= HEAVY_TRAFFIC_BYTES || peers.iter().any(catches_up);
         Leader { scale, log, store, peers, priority, has_heavy_traffic }
     }
 

@@ -77,6 +77,16 @@ impl Status {
         self.leader != MemberId::NONE && !self.leader_is_silent
     }
 
+    /// Whether this member is a learner that serves clients.
+    pub fn is_replica(&self) -> bool {
+        self.is_learner && self.id.has_replica_mark()
+    }
+
+    /// Whether this member refuses most calls, because it is any other learner.
+    pub fn refuses_clients(&self) -> bool {
+        self.is_learner && !self.is_replica()
+    }
+
     /// The current term, if this member is the leader. The lease driver must be notified when this changes.
     pub fn leader_term(&self) -> Option<Term> {
         (self.role == Role::Leader).then_some(self.term)

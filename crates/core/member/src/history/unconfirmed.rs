@@ -53,7 +53,9 @@ pub fn confirm(disk: &dyn Disk) -> Result<(), Fault> {
 /// day, or it is stopped and an operator decides.
 pub fn is_settled(roster: &Roster, alarms: &Alarms, minutes: u64) -> bool {
     let is_stopped = alarms.list(AlarmKind::CORRUPT).iter().any(|alarm| alarm.member == UNKNOWN_MEMBER);
-    let have_all_served = roster.members().len() > 1 && roster.members().all(Member::has_run);
+    // A replica that has not started cannot have an older history, because it was added to this one.
+    let members = || roster.members().filter(|member| member.has_run() || !member.is_replica());
+    let have_all_served = members().count() > 1 && members().all(Member::has_run);
     is_stopped || have_all_served || minutes >= MINUTES_MAX
 }
 

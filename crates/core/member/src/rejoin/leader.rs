@@ -151,7 +151,8 @@ pub fn decide(roster: &Roster, leader: &Leader, request: &Request) -> Result<Dec
 
 /// Also checks everything that could refuse the addition, so that no member is removed in vain.
 fn check_removal(roster: &Roster, leader: &Leader, old: &Member) -> Result<(), Refusal> {
-    let (learners, voters): (Vec<&Member>, Vec<&Member>) = roster.members().partition(|member| member.is_learner);
+    let voters: Vec<&Member> = roster.members().filter(|member| !member.is_learner).collect();
+    let learners = roster.members().filter(|member| member.is_ordinary_learner()).count();
     let running = voters.iter().filter(|voter| voter.has_run() && leader.connected.contains(&voter.id));
     if !leader.is_enabled {
         Err(Refusal::Disabled)
@@ -165,7 +166,7 @@ fn check_removal(roster: &Roster, leader: &Leader, old: &Member) -> Result<(), R
     {
         // A lost learner does not wait: it changes no quorum, and the replacement in progress may be its own.
         Err(Refusal::Busy(other.id))
-    } else if learners.len() - usize::from(old.is_learner) >= leader.learners_max {
+    } else if !old.is_replica() && learners - usize::from(old.is_learner) >= leader.learners_max {
         // The successor could not be added, and the cluster would stay one member short. A lost learner frees its own
         // place.
         Err(Refusal::TooManyLearners)
@@ -179,12 +180,10 @@ fn check_removal(roster: &Roster, leader: &Leader, old: &Member) -> Result<(), R
 /// The addition that is due after a removal. Any member may propose it after a linearizable read, because a leader that
 /// has installed a snapshot may not know the successor.
 pub fn addition(roster: &Roster, learners_max: usize) -> Option<Change> {
+    let successor = roster.successors().first()?;
+    let limit = roster.learners_max_for(successor, learners_max);
     let learners = roster.members().filter(|member| member.is_learner).count();
-    roster
-        .successors()
-        .first()
-        .filter(|_| learners < learners_max)
-        .map(|member| Change::Add(member.clone(), learners_max))
+    (learners < limit).then(|| Change::Add(successor.clone(), limit))
 }
 
 /// A successor that was added although an operator had cancelled it, and is due to be removed. Its addition may have been

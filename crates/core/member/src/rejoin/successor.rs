@@ -1,7 +1,8 @@
 //! The member that takes the place of a lost one.
 //!
 //! The successor of a voter must be promoted, and a learner that an operator has added must not. The roster has only
-//! etcd's fields, so the id carries that mark: its lower half is a checksum of its upper half.
+//! etcd's fields, so the id carries that mark: its lower half is a checksum of its upper half. The successor of a
+//! replica has the mark of a replica instead.
 
 use crate::ids::MemberId;
 use store::roster::{Member, Roster, identity};
@@ -17,7 +18,8 @@ fn marked(id: MemberId) -> MemberId {
 }
 
 fn derived(old: MemberId, peer_urls: &[String], attempt: i64) -> MemberId {
-    identity::member_id(peer_urls, &format!("successor of {old:x} "), Some(attempt))
+    let id = identity::member_id(peer_urls, &format!("successor of {old:x} "), Some(attempt));
+    if old.has_replica_mark() { id.with_replica_mark() } else { id }
 }
 
 /// Whether a rejoin has added `member`: in place of any voter, or directly in place of the learner `old`.

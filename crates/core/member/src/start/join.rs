@@ -5,6 +5,7 @@ use super::flags::{Flags, InitialCluster};
 use super::plan::Plan;
 use super::survey::{Peer, Survey};
 use crate::log::Identity;
+use store::roster::Member;
 
 /// The plan that the flags alone lead to.
 pub(super) fn check(flags: &Flags, initial: &InitialCluster, survey: &Survey) -> Result<Plan, Refusal> {
@@ -32,15 +33,17 @@ fn check_list(flags: &Flags, initial: &InitialCluster, peer: &Peer, survey: &Sur
         me = peer.members.iter().find(|member| survey.is_advertised(flags, member));
     }
 
+    // The list may omit replicas, so that the settings of the voters need not change with them.
+    let is_named = |member: &Member| initial.members.iter().any(|named| member.is_at(&named.peer_urls));
     let named = initial.members.len();
-    let listed = peer.members.len();
+    let listed = peer.members.iter().filter(|member| !member.is_replica() || is_named(member)).count();
     if named != listed {
         let unlisted = me.is_none().then(|| initial.me.peer_urls.clone());
         return Err(Refusal::Join(Mismatch::Count { named, listed, unlisted }));
     }
     let me = me.ok_or_else(|| Refusal::Join(Mismatch::Unlisted(initial.me.peer_urls.clone())))?;
 
-    let learners = peer.members.iter().filter(|member| member.is_learner).count();
+    let learners = peer.members.iter().filter(|member| member.is_ordinary_learner()).count();
     if learners > flags.learners_max {
         return Err(Refusal::Join(Mismatch::Learners(learners)));
     }

@@ -90,6 +90,35 @@ fn a_lost_voter_is_replaced_and_a_late_request_spares_the_successor() {
 }
 
 #[test]
+fn a_replica_returns_as_a_replica_and_takes_no_place_of_a_successor() {
+    let mut roster = voters(3);
+    let replica = MemberId(4 << 32).with_replica_mark();
+    operate(&mut roster, ChangeKind::AddLearner, replica.0, 4);
+    publish(&mut roster, replica.0);
+
+    // Store applies the changes with a limit of one learner, as a build without replicas would.
+    let voter = replace(&mut roster, &leader(&[1, 2]), 3, Data::Empty).unwrap();
+    let successor = replace(&mut roster, &leader(&[1, 2]), 4, Data::Empty).unwrap();
+
+    [voter, successor].into_iter().for_each(|id| publish(&mut roster, id));
+    assert!(roster.replicas().eq([MemberId(successor)]));
+    assert!(rejoin::promotions(&roster).eq([MemberId(voter)]));
+}
+
+#[test]
+fn a_promoted_replica_is_replaced_like_any_voter() {
+    let mut roster = voters(2);
+    let promoted = MemberId(4 << 32).with_replica_mark().0;
+    operate(&mut roster, ChangeKind::AddLearner, promoted, 3);
+    operate(&mut roster, ChangeKind::AddVoter, promoted, 3);
+    publish(&mut roster, promoted);
+
+    let new = replace(&mut roster, &leader(&[1, 2]), 3, Data::Empty).unwrap();
+    publish(&mut roster, new);
+    assert!(rejoin::promotions(&roster).eq([MemberId(new)]));
+}
+
+#[test]
 fn each_guard_refuses_before_the_removal() {
     let ready = || leader(&[1, 2]);
     for (count, leader, data, refusal) in [

@@ -68,7 +68,7 @@ fn services_have_as_many_methods_as_etcds() {
     assert_eq!(count("v3electionpb.Election"), 5);
     assert_eq!(count("grpc.health.v1.Health"), 3);
     let of_grpc = METHODS.iter().filter(|method| method.service.starts_with("grpc.reflection.")).count();
-    assert_eq!(METHODS.len() - of_grpc - count("quoratepb.Inspect"), 52);
+    assert_eq!(METHODS.len() - of_grpc - count("quoratepb.Inspect") - count("quoratepb.Replicas"), 52);
 }
 
 #[test]

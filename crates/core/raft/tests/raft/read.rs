@@ -219,6 +219,21 @@ fn a_learner_reads_through_the_leader() {
 }
 
 #[test]
+fn a_round_spares_the_learners_that_do_not_ask() {
+    let mut cluster = Cluster::new(3);
+    cluster.add_empty(4);
+    cluster.elect(1);
+    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, MemberId(4)));
+    cluster.settle();
+
+    let raft = &mut cluster.member(1).raft;
+    raft.read(Bytes::from_static(b"x")).unwrap();
+    let mut out = Output::default();
+    raft.take(&mut out);
+    assert_eq!(out.messages.iter().map(|it| (it.kind, it.to.0)).collect::<Vec<_>>(), [(Heartbeat, 2), (Heartbeat, 3)]);
+}
+
+#[test]
 #[should_panic(expected = "never be used again")]
 fn a_context_is_used_once() {
     let mut cluster = Cluster::new(1);

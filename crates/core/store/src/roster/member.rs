@@ -25,6 +25,16 @@ impl Member {
         !self.client_urls.is_empty()
     }
 
+    /// Whether it is a learner that stays one, and serves clients. A promotion makes it an ordinary voter.
+    pub fn is_replica(&self) -> bool {
+        self.is_learner && self.id.has_replica_mark()
+    }
+
+    /// Whether it counts against `--max-learners`.
+    pub fn is_ordinary_learner(&self) -> bool {
+        self.is_learner && !self.is_replica()
+    }
+
     /// Whether the member has exactly these peer URLs, in any order.
     pub fn is_at(&self, urls: &[String]) -> bool {
         self.peer_urls.iter().all(|url| urls.contains(url)) && urls.iter().all(|url| self.peer_urls.contains(url))

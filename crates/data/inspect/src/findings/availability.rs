@@ -13,7 +13,7 @@ use super::identities::lost_host_advice;
 use super::kinds::{ADD_MEMBER, Kind, READ_LOG};
 use super::successors::is_successor;
 use crate::rates::readings;
-use crate::words::{count, duration, grouped, list};
+use crate::words::{count, duration, grouped, list, replica_lag};
 use syntax::shell_word;
 use tls::CertificateProblem;
 
@@ -89,6 +89,11 @@ fn with_evidence(mut finding: Finding, more: Option<String>) -> Finding {
     finding
 }
 
+/// What a replica lacks, if anything.
+fn backlog(member: &MemberSurvey) -> Option<String> {
+    member.replica_lag.filter(|lag| lag.revisions > Some(0)).map(|lag| format!("its lag is {}", replica_lag(lag)))
+}
+
 /// `etcdctl` sends the user's credentials, so it is advised only for a URL with TLS.
 fn health_check(member: &MemberSurvey) -> (&'static str, String) {
     const TRY: &str = "It hangs, or a firewall or a certificate blocks the request. Try it from its own machine";
@@ -116,7 +121,7 @@ fn first_start(cluster: &Cluster<'_>, new: &MemberSurvey) -> (String, String) {
         kind.start(&advice, ", on its machine")
     } else if kind != Kind::ByHand && new.is_learner {
         kind.start("Unless it was added by mistake, start it", "")
-    } else if new.is_learner && cluster.diagnosis.voters.is_multiple_of(2) {
+    } else if new.is_learner && !new.is_replica && cluster.diagnosis.voters.is_multiple_of(2) {
         // `membership` advises the promotion of this learner.
         let pairs = cluster.members.iter().flat_map(|member| {
             let name = if member.id == new.id { "NAME" } else { &member.name };
@@ -259,7 +264,7 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
         if let Some(first) = client_tls(member) {
             found.advice = format!("{first}. {}", found.advice);
         }
-        Some(with_evidence(found, rejection(cluster.members, member)))
+        Some(with_evidence(with_evidence(found, rejection(cluster.members, member)), backlog(member)))
     };
     cluster.members.iter().filter(|member| !cluster.histories.has(member)).filter_map(of).collect()
 }
@@ -295,7 +300,7 @@ pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
         // The membership cannot change without a quorum.
         return Vec::new();
     }
-    let learners = cluster.members.iter().filter(|member| member.is_learner);
+    let learners = cluster.members.iter().filter(|member| member.is_learner && !member.is_replica);
     let mut leaders = cluster.observed().filter(|(_, it)| it.is_leader).flat_map(|(_, it)| &it.setup);
     let are_promoted = leaders.any(|setup| setup.shared.get("auto-promote-learners").is_some_and(|it| it == "true"));
     let promotion = |learner: &MemberSurvey| format!("etcdctl member promote {:x}", learner.id);
@@ -357,7 +362,8 @@ pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
         } else {
             "Its serializable reads and watches are out of date. See whether it catches up"
         };
-        finding("lag", Warning, format!("{} lags behind", member.name), evidence, (advice, "etcdctl top"))
+        let summary = format!("{} lags behind", member.name);
+        with_evidence(finding("lag", Warning, summary, evidence, (advice, "etcdctl top")), backlog(member))
     };
     behind.map(of).collect()
 }

@@ -48,8 +48,9 @@ pub(super) fn disks(cluster: &Cluster<'_>) -> Vec<Finding> {
 
 pub(super) fn round_trips(cluster: &Cluster<'_>) -> Vec<Finding> {
     let mut slow = BTreeMap::new();
-    for (from, period) in cluster.periods() {
-        for to in cluster.members.iter().filter(|member| member.state() != State::Unreachable) {
+    // A replica is meant to be far away, and no quorum waits for it.
+    for (from, period) in cluster.periods().filter(|(member, _)| !member.is_replica) {
+        for to in cluster.members.iter().filter(|member| !member.is_replica && member.state() != State::Unreachable) {
             let earlier = period.earlier.and_then(|earlier| earlier.round_trips.get(&to.id));
             let trips = since(period.now.round_trips.get(&to.id), earlier);
             let median = quantile(&trips, 0.5);

@@ -43,7 +43,7 @@ impl Check {
             Check::DataCorruption if handle.view().alarms().any(AlarmKind::CORRUPT) => {
                 Err("alarm activated: CORRUPT".to_owned())
             }
-            Check::NonLearner if handle.status().is_learner => Err("not supported for learner".to_owned()),
+            Check::NonLearner if handle.status().refuses_clients() => Err("not supported for learner".to_owned()),
             Check::DiskSpace if handle.is_full() => Err(proto::status::DISK_FULL.to_owned()),
             Check::LinearizableRead => match handle.wait() {
                 Some(wait) => Err(format!("{}; {wait}", Error::from(Unavailable::Starting).message())),

@@ -5,7 +5,7 @@ use crate::{backups, identities, metrics, status};
 use member::ids::MemberId;
 use node::Handle;
 use parking_lot::Mutex;
-use proto::quoratepb::{Counters, Observation, PeerRequest, QuotaCompaction, Setup};
+use proto::quoratepb::{Counters, Observation, PeerRequest, QuotaCompaction, ReplicaLag, Setup};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};
 
@@ -68,8 +68,15 @@ pub(super) fn read(handle: &Handle) -> Observation {
         is_unready: !handle.serves(),
         safe_stop: node::tasks::safe_stop_progress(handle),
         volume_bytes: rustix::fs::statvfs(&handle.settings().data_dir).map_or(0, |it| it.f_blocks * it.f_frsize),
+        knows_replicas: true,
+        replica_lags: replica_lags(handle),
         ..now
     }
+}
+
+fn replica_lags(handle: &Handle) -> BTreeMap<u64, ReplicaLag> {
+    let lags = handle.replica_lags().into_iter();
+    lags.map(|(id, lag)| (id.0, ReplicaLag { revisions: lag.revisions, seconds: lag.time.as_secs_f64() })).collect()
 }
 
 fn playground() -> Option<proto::quoratepb::Playground> {

@@ -1,7 +1,8 @@
 //! Admission checks for calls, equivalent to etcd's interceptors.
 //!
-//! A call is refused if the member is stopping, is a learner, or has no leader although the client requires one. The
-//! client's API version is counted. No check reads the request, except that a learner serves serializable ranges.
+//! A call is refused if the member is stopping, is a learner and no replica, or has no leader although the client
+//! requires one. The client's API version is counted. No check reads the request, except that a learner serves
+//! serializable ranges.
 
 use super::answer::{refused, status_of};
 use crate::metrics;
@@ -88,7 +89,7 @@ fn check_status(
     core_status: &CoreStatus,
     Demands { require_leader, allowed_on_learner }: Demands,
 ) -> Result<(), Status> {
-    if core_status.is_learner && !allowed_on_learner {
+    if core_status.refuses_clients() && !allowed_on_learner {
         return Err(Status::new(Code::FailedPrecondition, "etcdserver: rpc not supported for learner"));
     }
     // Clients of a leader that has exited reconnect at once, and give up their watches after this error.

@@ -1,4 +1,4 @@
-//! `etcdserverpb.Cluster`: listing and changing members.
+//! `etcdserverpb.Cluster` and `quoratepb.Replicas`: listing and changing members.
 
 use super::answer::{linearizable, refused, status_of};
 use super::audited;
@@ -10,6 +10,7 @@ use node::{Error, Handle, NewRole};
 use proto::etcdserverpb::{
     Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
+use proto::quoratepb::AddReplicaRequest;
 use store::auth::Operation;
 use store::{MembersReply, Refusal};
 use syntax::url::{self, Url};
@@ -24,10 +25,16 @@ pub(super) async fn member_list(mut permit: Permit<'_>, request: MemberListReque
 }
 
 pub(super) async fn member_add(permit: Permit<'_>, request: MemberAddRequest) -> Result<Bytes, Status> {
-    let handle = permit.handle();
-    let urls = peer_urls(&request.peer_urls)?;
     let role = if request.is_learner { NewRole::Learner } else { NewRole::Voter };
-    let added = handle.add_member(urls, role).await.map_err(|error| status_of(&error))?;
+    add(permit.handle(), &request.peer_urls, role).await
+}
+
+pub(super) async fn replica_add(permit: Permit<'_>, request: AddReplicaRequest) -> Result<Bytes, Status> {
+    add(permit.handle(), &request.peer_urls, NewRole::Replica).await
+}
+
+async fn add(handle: &Handle, urls: &[String], role: NewRole) -> Result<Bytes, Status> {
+    let added = handle.add_member(peer_urls(urls)?, role).await.map_err(|error| status_of(&error))?;
     audited::describe(handle, |details| details.text("member", &syntax::hex(added.member.id)));
     Ok(added.encode(&handle.header(0)).into())
 }

@@ -117,6 +117,14 @@ pub(super) fn member_add<'r>(request: &'r pb::MemberAddRequest, settings: &Setti
     admin(request, settings)
 }
 
+pub(super) fn replica_add<'r>(
+    request: &'r quoratepb::AddReplicaRequest,
+    settings: &Settings,
+) -> Result<Need<'r>, Status> {
+    peer_urls(&request.peer_urls)?;
+    admin(request, settings)
+}
+
 pub(super) fn alarm<'r>(request: &'r pb::AlarmRequest, settings: &Settings) -> Result<Need<'r>, Status> {
     if request.action == i32::from(AlarmAction::Get) { user(request, settings) } else { admin(request, settings) }
 }

@@ -100,6 +100,7 @@ pub(super) fn row(path: &str) -> Option<Row> {
         path::SURVEY => Unary(|gate, body| gate.unary(decode(body), rules::survey, inspect::survey)),
         path::ACTIVITY => Unary(|gate, body| gate.unary(decode(body), rules::local_user, inspect::activity)),
         path::REPORT_BACKUP => Unary(|gate, body| gate.unary(decode(body), rules::local_admin, inspect::report_backup)),
+        path::REPLICA_ADD => Unary(|gate, body| gate.unary(decode(body), rules::replica_add, cluster::replica_add)),
         _ => return None,
     })
 }

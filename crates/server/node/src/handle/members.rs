@@ -24,18 +24,21 @@ pub enum NewRole {
     Voter,
     /// It only receives entries until it is promoted.
     Learner,
+    /// It is a learner that serves clients, and is never promoted automatically.
+    Replica,
 }
 
 impl Handle {
     /// Adds a member with these peer URLs. Returns it and the new member list.
     ///
     /// # Errors
-    /// If the quorum would be at risk (`--strict-reconfig-check`), a URL belongs to another member, or the learner
-    /// limit is reached.
+    /// If the quorum would be at risk (`--strict-reconfig-check`), a URL belongs to another member, the learner
+    /// limit is reached, or a member does not know replicas.
     pub async fn add_member(&self, peer_urls: Vec<String>, role: NewRole) -> Result<MemberAddReply, Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
         let id = roster::identity::member_id(&peer_urls, "", Some(now.cast_signed()));
-        self.add_with_id(Member { id, peer_urls, is_learner: role == NewRole::Learner, ..Member::default() }).await
+        let id = if role == NewRole::Replica { id.with_replica_mark() } else { id };
+        self.add_with_id(Member { id, peer_urls, is_learner: role != NewRole::Voter, ..Member::default() }).await
     }
 
     /// Adds a member whose id the caller has chosen.
@@ -45,11 +48,17 @@ impl Handle {
     pub async fn add_with_id(&self, member: Member) -> Result<MemberAddReply, Error> {
         let Member { id, is_learner, .. } = member;
         self.check_addition(&member)?;
-        let kind = if is_learner { Kind::ConfChangeAddLearnerNode } else { Kind::ConfChangeAddNode };
-        let context = roster::addition_to_json(&member, self.0.settings.max_learners);
         if is_learner {
-            self.check_learners(&encoded_change(0, kind, id, context.clone())).await?;
+            self.linearizable().await?;
         }
+        if member.is_replica() {
+            self.check_new_replica().await?;
+        }
+
+        let kind = if is_learner { Kind::ConfChangeAddLearnerNode } else { Kind::ConfChangeAddNode };
+        let limit = self.view().roster().learners_max_for(&member, self.learners_max());
+        let context = roster::addition_to_json(&member, limit);
+        self.check_learners(&encoded_change(0, kind, id, context.clone()))?;
         match self.change(kind, id, context).await? {
             Reply::MemberAdd(reply) => Ok(reply),
             other => Err(unexpected("adding a member", &other)),
@@ -57,8 +66,7 @@ impl Handle {
     }
 
     /// Keeps an addition beyond the limit out of the log, where etcd and older builds would judge it by their own flags.
-    async fn check_learners(&self, change: &[u8]) -> Result<(), Error> {
-        self.linearizable().await?;
+    fn check_learners(&self, change: &[u8]) -> Result<(), Error> {
         let check = |command| self.view().roster().check(&command, self.0.settings.max_learners);
         match roster::Command::decode(change).map(check) {
             Ok(Err(Refusal::TooManyLearners)) => Err(Refusal::TooManyLearners.into()),

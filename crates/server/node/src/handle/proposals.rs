@@ -384,7 +384,9 @@ impl Handle {
 
     /// Raises this member's NOSPACE alarm, unless another request is already doing so.
     async fn raise_no_space(&self, quota: u64, cost: u64) -> Result<(), Error> {
-        if let Ok(_raising) = self.0.raising_alarm.try_lock() {
+        if let Ok(_raising) = self.0.raising_alarm.try_lock()
+            && self.may_raise_no_space(cost).await
+        {
             let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id.0, alarm: 1 };
             let raise = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
             self.record_over_quota(cost);

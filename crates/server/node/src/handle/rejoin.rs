@@ -56,7 +56,7 @@ impl Handle {
             is_enabled: settings.auto_rejoin,
             connected: view.roster().members().map(|member| member.id).filter(is_connected).collect(),
             is_corrupt: view.alarms().any(AlarmKind::CORRUPT),
-            learners_max: settings.max_learners,
+            learners_max: self.learners_max(),
             is_too_soon: last.is_some_and(|last| last.elapsed() < settings.auto_rejoin_interval),
         };
         rejoin::decide(view.roster(), &leader, request)
@@ -70,7 +70,7 @@ impl Handle {
     /// Adds the successor of a removed member, if that is still due.
     pub(crate) async fn add_successor(&self) -> Result<(), Error> {
         self.linearizable().await?;
-        let Some(change) = rejoin::addition(self.view().roster(), self.0.settings.max_learners) else { return Ok(()) };
+        let Some(change) = rejoin::addition(self.view().roster(), self.learners_max()) else { return Ok(()) };
         self.propose_replacement(&change).await
     }
 

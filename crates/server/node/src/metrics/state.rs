@@ -5,6 +5,7 @@ use crate::repairs::Kind;
 use crate::settings::Settings;
 use member::core::{Stall, Status, TransferReason};
 use member::ids::MemberId;
+use member::replica_lag::Lag;
 use member::start::Wait;
 use prometheus::{IntCounter, IntGaugeVec};
 use store::View;
@@ -69,6 +70,20 @@ pub(crate) fn refresh(status: &Status, view: &View, settings: &Settings, other_h
     table.awaited_voters.reset();
     if let Some(Wait::Voters { names, data_dir, .. }) = wait {
         names.iter().for_each(|name| table.awaited_voters.with_label_values(&[name, &data_dir]).set(1));
+    }
+}
+
+/// Sets the lag of each replica, by its name.
+pub(crate) fn refresh_replicas(lags: impl Iterator<Item = (String, Lag)>) {
+    let table = &*TABLE;
+    table.replica_lag_revisions.reset();
+    table.replica_lag_seconds.reset();
+
+    for (name, lag) in lags {
+        if let Some(revisions) = lag.revisions {
+            table.replica_lag_revisions.with_label_values(&[&name]).set(saturating_i64(revisions));
+        }
+        table.replica_lag_seconds.with_label_values(&[&name]).set(saturating_i64(lag.time.as_secs()));
     }
 }
 

@@ -22,6 +22,8 @@ pub(super) struct Table {
     pub(super) repairs: IntGaugeVec,
     pub(super) last_repair: IntGaugeVec,
     pub(super) awaited_voters: IntGaugeVec,
+    pub(super) replica_lag_revisions: IntGaugeVec,
+    pub(super) replica_lag_seconds: IntGaugeVec,
     pub(super) kept_bytes: IntGaugeVec,
     pub(super) promoted: IntCounter,
     pub(super) not_promoted: IntCounterVec,
@@ -108,6 +110,16 @@ impl Table {
                 "quorate_awaited_voters",
                 "1 for each voter that this member waits for, because the log in its 'data_dir' may have lost its end.",
                 &["voter", "data_dir"],
+            ),
+            replica_lag_revisions: registry.gauges(
+                "quorate_replica_lag_revisions",
+                "The revisions of this leader that a replica lacks, by its last answer. Absent if it has never answered.",
+                &["replica"],
+            ),
+            replica_lag_seconds: registry.gauges(
+                "quorate_replica_lag_seconds",
+                "The age of the oldest revision of this leader that a replica lacks, or the time for which that has been unknown.",
+                &["replica"],
             ),
             cluster_version: registry.gauges(
                 "etcd_cluster_version",

@@ -15,7 +15,7 @@ use crate::handle::reference::{self, Reference, undecided};
 use disk::OsDisk;
 use member::boot::record_keys;
 use member::chain_driver::alarm_request;
-use member::corruption::UNKNOWN_MEMBER;
+use member::corruption::{Quorum, UNKNOWN_MEMBER};
 use member::ids::MemberId;
 use proto::quoratepb::KeyComparison;
 use results::{Next, Results};
@@ -56,7 +56,7 @@ pub async fn compare_keys(handle: Handle, disk: OsDisk) {
             let round = round(&handle, results.open()).await;
             rounds.postpone(started.elapsed());
 
-            let next = results.record(round, handle.view().roster().members().len());
+            let next = results.record(round, &Quorum::of(handle.view().roster()));
             *handle.comparisons() = results.comparisons();
             let is_settled = match next {
                 Next::Nothing => true,

@@ -20,7 +20,7 @@ pub async fn complete_replacements(handle: Handle) {
         if !known.is_subset(&before) {
             handle.record_replacement().await;
         }
-        let must_add = rejoin::addition(handle.view().roster(), handle.settings().max_learners).is_some();
+        let must_add = rejoin::addition(handle.view().roster(), handle.learners_max()).is_some();
         let learners: Vec<MemberId> = rejoin::promotions(handle.view().roster()).filter(|_| handle.leads()).collect();
         let cancelled = rejoin::withdrawal(handle.view().roster());
         if !must_add && learners.is_empty() && cancelled.is_none() {

@@ -1,12 +1,12 @@
 //! `--safe-stop-delay`: keeps a member serving after it was asked to stop, until the other voters can do without it.
 
 use crate::Handle;
+use crate::handle::Answer;
 use futures_util::future::join_all;
 use member::ids::MemberId;
 use member::safe_stop::{self, Obstacle, Phase, Report};
 use parking_lot::Mutex;
-use prost::Message as _;
-use proto::quoratepb::{Observation, PeerRequest, SafeStop};
+use proto::quoratepb::{Observation, SafeStop};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
@@ -83,7 +83,7 @@ pub async fn await_safe_stop(handle: &Handle, delay: Duration) {
 /// Asks all other voters. `stopping` remembers those that have said so, because they fall silent before they are down.
 async fn reports(handle: &Handle, stopping: &mut BTreeSet<MemberId>) -> Vec<(MemberId, Report)> {
     let others = handle.view().voters().into_iter().filter(|id| *id != handle.settings().member_id);
-    let answers = join_all(others.map(async |id| (id, ask(handle, id).await))).await;
+    let answers = join_all(others.map(async |id| (id, handle.observe(id, ANSWER_TIMEOUT).await))).await;
 
     // A voter with a new address serves through the streams that it has opened, while the DNS still has its old one.
     let mut callers: BTreeSet<MemberId> = handle.peers().callers().into_iter().collect();
@@ -112,22 +112,6 @@ async fn reports(handle: &Handle, stopping: &mut BTreeSet<MemberId>) -> Vec<(Mem
         reports.push((id, report));
     }
     reports
-}
-
-enum Answer {
-    Quorate(Box<Observation>),
-    /// etcd tells nothing about itself.
-    Etcd,
-    None,
-}
-
-async fn ask(handle: &Handle, id: MemberId) -> Answer {
-    let answer = timeout(ANSWER_TIMEOUT, handle.peers().inspect(id, &PeerRequest::default())).await;
-    match answer.ok().and_then(Result::ok).map(|body| body.map(Observation::decode)) {
-        Some(Some(Ok(it))) if it.id == id.0 => Answer::Quorate(Box::new(it)),
-        Some(None) => Answer::Etcd,
-        _ => Answer::None,
-    }
 }
 
 fn answered(observation: &Observation) -> Report {

@@ -84,7 +84,7 @@ async fn disarm(handle: &Handle, member: MemberId) -> bool {
     disarmed.is_ok()
 }
 
-/// As the leader, promotes learners that have caught up (`--auto-promote-learners`).
+/// As the leader, promotes learners that have caught up (`--auto-promote-learners`), but no replicas.
 pub async fn promote_learners(handle: Handle) {
     let (mut changes, mut leaders) = (handle.roster_changes(), handle.status_changes());
     loop {
@@ -92,7 +92,7 @@ pub async fn promote_learners(handle: Handle) {
             .view()
             .roster()
             .members()
-            .filter(|it| it.is_learner && !it.name.is_empty())
+            .filter(|it| it.is_ordinary_learner() && !it.name.is_empty())
             .map(|it| it.id)
             .collect();
         if learners.is_empty() || !handle.leads() {

@@ -41,6 +41,7 @@ mod removed;
 mod repair;
 mod replaced_files;
 mod replay;
+mod replicas;
 mod requests;
 mod require_leader;
 mod resize;

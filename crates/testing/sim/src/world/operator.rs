@@ -14,12 +14,11 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use store::AlarmKind;
+use store::roster::Member;
 
 /// The interval at which the operator checks the membership.
 const POLL_INTERVAL: Micros = SECOND / 2;
 
-/// The field in which the proposer of an addition records `--max-learners`.
-const LIMIT: &str = r#""QuorateMaxLearners":1"#;
 /// The maximum lag of a learner at its promotion, in entries.
 const CAUGHT_UP: u64 = 20;
 
@@ -41,11 +40,13 @@ impl World {
         let Some(Change { kind, id, is_promotion: promote }) = self.next_change(leader) else { return };
         let member = self.slots[leader].alive.as_mut().expect("the leader is running");
         let learner = kind == ConfChangeType::ConfChangeAddLearnerNode;
+        let new = Member { id, is_learner: learner, ..Member::default() };
+        let limit = format!(r#""QuorateMaxLearners":{}"#, member.view().roster().learners_max_for(&new, 1));
         let context = match kind {
             ConfChangeType::ConfChangeRemoveNode => String::new(),
             _ => {
                 format!(
-                    r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":{learner},"isPromote":{promote},{LIMIT}}}"#
+                    r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":{learner},"isPromote":{promote},{limit}}}"#
                 )
             }
         };
@@ -69,7 +70,7 @@ impl World {
         let status = member.core.raft_status();
         let ready = |id: MemberId| status.peers.get(&id).is_some_and(|peer| peer.matched + CAUGHT_UP >= status.commit);
         let is_learner = |slot: &&super::Slot| roster.get(slot.id).is_some_and(|known| known.is_learner);
-        if let Some(promoted) = self.slots.iter().filter(is_learner).find(|slot| !slot.learner) {
+        if let Some(promoted) = self.slots.iter().filter(is_learner).find(|slot| !slot.is_replica) {
             let due = ready(promoted.id) || self.quiescing;
             return due.then_some(Change {
                 kind: ConfChangeType::ConfChangeAddNode,
@@ -78,9 +79,9 @@ impl World {
             });
         }
         let new = self.slots.iter().find(|slot| roster.get(slot.id).is_none())?;
-        // A cluster has at most one learner. If it has a permanent one, other members join as voters.
+        // Beside a replica, other members join as voters, so that runs have that kind of change too.
         let has_no_learner = self.slots.iter().filter(is_learner).count() == 0;
-        let kind = match has_no_learner {
+        let kind = match has_no_learner || new.is_replica {
             true => ConfChangeType::ConfChangeAddLearnerNode,
             false => ConfChangeType::ConfChangeAddNode,
         };
@@ -102,12 +103,11 @@ impl World {
                 let view = member.view();
                 let roster = view.roster();
                 roster.members().len() == self.slots.len()
-                    && self
-                        .slots
-                        .iter()
-                        .all(|machine| roster.get(machine.id).is_some_and(|known| known.is_learner == machine.learner))
+                    && self.slots.iter().all(|machine| {
+                        roster.get(machine.id).is_some_and(|known| known.is_learner == machine.is_replica)
+                    })
             });
-        let voters = self.slots.iter().filter(|machine| !machine.learner).count();
+        let voters = self.slots.iter().filter(|machine| !machine.is_replica).count();
         intact && settled && voters >= 3 && self.slots[slot].alive.is_some()
     }
 
@@ -124,6 +124,9 @@ impl World {
             return;
         }
         (machine.id, machine.disk, machine.joins) = (id, disk, true);
+        if machine.is_replica {
+            machine.make_replica();
+        }
         self.record.counts.replaced += 1;
     }
 

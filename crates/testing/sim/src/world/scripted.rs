@@ -1,7 +1,8 @@
 //! The methods with which scenarios control a simulation.
 
 use super::injection::Crash;
-use super::{Outcome, Settings, Variant, World};
+use super::slot::Slot;
+use super::{Event, Outcome, Settings, Variant, World};
 use crate::check;
 use crate::check::record::{Counts, Held};
 use crate::faults::Plan;
@@ -18,6 +19,17 @@ impl World {
     pub fn scripted(variant: Variant, count: usize) -> World {
         let settings = Settings { mutant: variant.mutant, auth: false, ..Settings::of(variant.seed) };
         World::with(settings, Rngs::new(variant.seed), count, NetProfile::reliable(), Plan::none())
+    }
+
+    /// Starts a replica on a further machine, and returns its slot. The operator adds it.
+    pub fn add_replica(&mut self) -> usize {
+        let mut slot = Slot::new(&mut self.rngs.members);
+        slot.make_replica();
+        self.record.fastest_tick = self.record.fastest_tick.min(slot.tick);
+        self.slots.push(slot);
+
+        self.at(self.now, Event::Restart(self.slots.len() - 1));
+        self.slots.len() - 1
     }
 
     /// Runs the simulation for `time`.

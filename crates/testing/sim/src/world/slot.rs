@@ -37,8 +37,8 @@ pub(super) struct Slot {
     pub down: bool,
     /// The member joins an existing cluster at its first start.
     pub joins: bool,
-    /// The member is a permanent learner.
-    pub learner: bool,
+    /// The member is a replica.
+    pub is_replica: bool,
     /// The machine loses power after the member's next vote.
     pub power_loss_at_vote: Option<FaultId>,
     /// The process crashes after this many more outputs.
@@ -84,7 +84,7 @@ impl Slot {
             corrupted_by: None,
             down: false,
             joins: false,
-            learner: false,
+            is_replica: false,
             power_loss_at_vote: None,
             outputs_left: None,
             stalled: Condition::default(),
@@ -101,6 +101,11 @@ impl Slot {
             priority: 0,
             disk_faults: DiskFaults::default(),
         }
+    }
+
+    /// Makes its member a replica, which the operator adds later.
+    pub fn make_replica(&mut self) {
+        (self.id, self.joins, self.is_replica) = (self.id.with_replica_mark(), true, true);
     }
 
     /// Suspends the process. An active pause is never shortened, because postponed events cannot be moved forward.

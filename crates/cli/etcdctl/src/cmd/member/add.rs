@@ -1,10 +1,12 @@
 //! `member add`
 
 use clap::ArgMatches;
-use cmdline::fail::{Failure, Result};
+use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
+use proto::etcdserverpb::MemberAddResponse;
+use quorate_client::{Client, Code};
 
 use super::peer_urls::split;
 use crate::global::Session;
@@ -13,10 +15,11 @@ use crate::print::joining::JoinSettings;
 
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the new member.");
 const LEARNER: Flag = Flag::switch("learner", "indicates if the new member is raft learner");
+const REPLICA: Flag = Flag::switch("replica", "add a learner that serves clients, and is never promoted automatically");
 
 /// The command.
-pub const COMMAND: CommandSpec =
-    CommandSpec::new("add <memberName> [options]", "Adds a member into the cluster").flags(&[PEER_URLS, LEARNER]);
+pub const COMMAND: CommandSpec = CommandSpec::new("add <memberName> [options]", "Adds a member into the cluster")
+    .flags(&[PEER_URLS, LEARNER, REPLICA]);
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
@@ -30,6 +33,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let client = session.timed();
     let response = match LEARNER.is_on(matches) {
+        _ if REPLICA.is_on(matches) => replica(&client, urls).await?,
         true => client.member_add_as_learner(urls).await?,
         false => client.member_add(urls).await?,
     };
@@ -39,6 +43,18 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         out::warning(&warning);
     }
     session.style.show(&Answer::MemberAdd(response, joining))
+}
+
+/// Adds a replica, and explains the error of a member that knows none.
+pub(super) async fn replica(client: &Client, urls: Vec<String>) -> Result<MemberAddResponse> {
+    client.member_add_as_replica(urls).await.map_err(|error| match error.code() {
+        Some(Code::Unimplemented) => Failure::new(
+            Exit::Error,
+            "cannot add a replica: this endpoint runs etcd, or a build of Quorate without replicas. Switch or upgrade \
+             all members first",
+        ),
+        _ => error.into(),
+    })
 }
 
 fn too_many(arguments: &[Vec<u8>]) -> String {

@@ -8,6 +8,7 @@ mod link;
 pub mod liveness;
 mod marker;
 pub mod plan;
+mod replica;
 pub mod waiting;
 
 use std::time::Duration;
@@ -47,7 +48,8 @@ Replaces a member with a new one, at the same or different peer URLs
 
 Specify the old member by id or name, and the new member's peer URLs as a comma-separated list. The command prints
 the settings for starting the new member, and waits until it has caught up. The old member is removed last,
-unless it does not respond or the new member needs its URLs. In those cases it is removed first.
+unless it does not respond or the new member needs its URLs. In those cases it is removed first. A replica is
+replaced with a replica, and the command does not wait for that.
 
 The command can be interrupted at any point. Run it again within 30 days: it resumes, or prints the remaining steps.
 ",
@@ -150,6 +152,11 @@ impl Replacement {
             self.name = self.old.as_ref().map_or(typed, |old| &old.name).to_owned();
             self.needs_name = is_id && !self.name.is_empty();
         }
+        if let Some(old) = self.old.as_ref().filter(|old| old.is_replica()) {
+            let added = replica::replace(&self.client, old, &self.urls).await?;
+            return self.show_settings(&added.member.unwrap_or_default(), &added.members);
+        }
+
         let mut has_shown_settings = false;
         loop {
             let done = match self.members().await {
@@ -308,7 +315,7 @@ impl Replacement {
     }
 
     async fn add(&mut self, members: &[Member]) -> std::result::Result<(), StepError> {
-        let learner = members.iter().find(|member| member.is_learner);
+        let learner = members.iter().find(|member| member.is_learner && !member.is_replica());
         let response = match (self.client.member_add_as_learner(self.urls.clone()).await, learner) {
             (Err(error), Some(learner)) if error.has_message(TOO_MANY_LEARNERS) => {
                 return Err(Failure::new(Exit::Error, learner_limit(learner)).into());

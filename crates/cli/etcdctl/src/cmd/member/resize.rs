@@ -40,7 +40,7 @@ Adds or removes members, one at a time, until the cluster has those of a list
 
 The list has the form of --initial-cluster. New members are added as learners; start them with this list, and
 with --initial-cluster-state=existing. All members need --auto-rejoin and --auto-promote-learners. A voter is removed
-only if all that remain are running. The command can be interrupted and repeated.
+only if all that remain are running. Replicas stay as they are. The command can be interrupted and repeated.
 
 --previous is for tools that run the command before each deployment. Only members in that file are removed. If it does
 not exist, nothing is changed, and a cluster that runs without TLS must match the list. A deployment may be the repair
@@ -186,6 +186,7 @@ async fn step(
 ) -> std::result::Result<bool, StepError> {
     let mut members = members(client).await?;
     members.extend(successors::unlisted(client, &members).await);
+    members.retain(|member| !member.is_replica() || wanted.has(member));
     match plan::next(&members, wanted, previous).map_err(|reason| Failure::new(Exit::Error, reason))? {
         Step::RemoveLearner(learner) => remove(client, learner).await?,
         Step::RemoveVoter { leaving, staying } => {

@@ -80,7 +80,7 @@ pub async fn survey(client: &Client, hash_timeout: Option<Duration>) -> Result<S
     let mut answers = on_each(answers, |answers| async move { Ok(catch_up(answers?, committed).await) }).await;
 
     let mut voters: Vec<&mut Answers> =
-        answers.iter_mut().flatten().filter(|answers| !answers.status.is_learner && answers.lag == 0).collect();
+        answers.iter_mut().flatten().filter(|answers| !answers.status.refuses_clients() && answers.lag == 0).collect();
     let timeout = Some(hash_timeout.unwrap_or(HASH_TIMEOUT));
     let clients: Vec<Client> = voters.iter().map(|answers| answers.client.clone()).collect();
     let lists = until_equal(async || on_each(clients.clone(), member_list).await).await;
@@ -106,7 +106,7 @@ async fn first_answers(client: Client, member: Member) -> std::result::Result<An
     };
     let failed = |error| format!("{url}: {error}");
     // etcd 3.5.1 does not accept the tokens of other versions, and a learner refuses logins.
-    let client = if status.is_learner { client.to_members([&url]) } else { client.at(&url) }.map_err(failed)?;
+    let client = if status.refuses_clients() { client.to_members([&url]) } else { client.at(&url) }.map_err(failed)?;
     let is_quorate = client.is_quorate().await.map_err(failed)?;
     // A port may serve only gRPC. Since 3.6, the storage version follows the cluster version.
     let page = client.version_page().await.ok().and_then(|page| serde_json::from_str::<serde_json::Value>(&page).ok());

@@ -29,8 +29,11 @@ pub fn judge(survey: &Survey) -> Verdict {
     if survey.members.iter().filter(|(member, _)| !member.is_learner).count() < VOTERS_MIN {
         notes.push("with fewer than three voters, the cluster is unavailable while one of them is stopped".to_owned());
     }
-    for (member, _) in survey.reachable().filter(|(_, answers)| answers.status.is_learner) {
+    for (member, _) in survey.reachable().filter(|(_, answers)| answers.status.refuses_clients()) {
         notes.push(format!("{} is a learner, so its hash and its member list cannot be read", name(member)));
+    }
+    for (member, _) in survey.members.iter().filter(|(member, _)| member.is_replica()) {
+        notes.push(format!("{} is a replica, which the quorum does not need, and etcd cannot run", name(member)));
     }
     let next_step = advice::text(&next_step(survey, problems.is_empty()));
     Verdict { next_step, problems: problems.iter().map(|it| advice::text(it)).collect(), notes }
@@ -43,7 +46,7 @@ fn name(member: &Member) -> String {
 
 fn members(survey: &Survey) -> Vec<String> {
     let mut problems = Vec::new();
-    for (member, answers) in &survey.members {
+    for (member, answers) in survey.members.iter().filter(|(member, _)| !member.is_replica()) {
         let name = name(member);
         match answers {
             Err(reason) => problems.push(format!("{name} is unreachable: {reason}")),

@@ -9,6 +9,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{self as pb, InternalRaftRequest, TxnRequest};
 use proto::methods::path;
+use proto::quoratepb::AddReplicaRequest;
 use proto::v3lockpb::UnlockRequest;
 use store::auth::Operation;
 use store::{check, nested};
@@ -55,6 +56,7 @@ fn administration(entry: &Entry, path: &str, message: Bytes) {
             out.flag("learner", it.is_learner);
             peer_urls(out, &it.peer_urls);
         }),
+        path::REPLICA_ADD => record(entry, message, |out, it: AddReplicaRequest| peer_urls(out, &it.peer_urls)),
         path::MEMBER_UPDATE => record(entry, message, |out, it: pb::MemberUpdateRequest| {
             member(out, it.id);
             peer_urls(out, &it.peer_urls);

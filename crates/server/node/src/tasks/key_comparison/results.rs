@@ -4,7 +4,7 @@
 //! result may be about keys that have since been replaced.
 
 use member::boot::Keys;
-use member::corruption::{Blame, UNKNOWN_MEMBER, blame};
+use member::corruption::{Blame, Quorum, UNKNOWN_MEMBER, blame};
 use member::ids::MemberId;
 use proto::quoratepb::KeyComparison;
 use proto::quoratepb::key_comparison::Outcome::{Different, Equal};
@@ -79,8 +79,8 @@ impl Results {
         self.peers.values().all(|peer| peer.comparison.outcome() == Equal).then_some(Keys::Agree)
     }
 
-    /// Records a round in a cluster of this many `members`.
-    pub fn record(&mut self, round: Vec<(MemberId, KeyComparison)>, members: usize) -> Next {
+    /// Records a round.
+    pub fn record(&mut self, round: Vec<(MemberId, KeyComparison)>, quorum: &Quorum) -> Next {
         let is_different = round.iter().any(|(_, comparison)| comparison.outcome() == Different);
         let mut agreeing = BTreeSet::from([self.me]);
         let mut differing = BTreeSet::new();
@@ -95,7 +95,7 @@ impl Results {
         }
 
         // Peers that differ count as one side. If they are a quorum, this member is in no majority, whatever they have.
-        let next = match (!differing.is_empty()).then(|| blame(&[agreeing, differing], members)) {
+        let next = match (!differing.is_empty()).then(|| blame(&[agreeing, differing], quorum)) {
             None if is_different => Next::AskAll,
             None => Next::Nothing,
             Some(Blame::Minority(corrupt)) => Next::Alarm(corrupt),
@@ -147,7 +147,8 @@ mod tests {
     /// A round of member 1 with the members 2, 3, …
     fn round(results: &mut Results, members: usize, outcomes: &[Outcome]) -> Next {
         let comparison = |outcome: &Outcome| KeyComparison { outcome: (*outcome).into(), ..KeyComparison::default() };
-        results.record((2..).map(MemberId).zip(outcomes.iter().map(comparison)).collect(), members)
+        let quorum = Quorum { members, replicas: Vec::new() };
+        results.record((2..).map(MemberId).zip(outcomes.iter().map(comparison)).collect(), &quorum)
     }
 
     #[test]

@@ -80,7 +80,7 @@ pub fn by_rpc(member: u64, peer_url: &str) -> Vec<Vec<Case>> {
                 let cases = match service.name() {
                     "KV" | "Watch" => keys(rpc),
                     "Lease" => leases(rpc),
-                    "Cluster" => members(rpc, member, peer_url),
+                    "Cluster" | "Replicas" => members(rpc, member, peer_url),
                     "Maintenance" => maintenance(rpc, member),
                     "Auth" => auth(rpc),
                     "Lock" | "Election" => locks(rpc),
@@ -219,6 +219,10 @@ fn members(rpc: &'static str, id: u64, peer_url: &str) -> Vec<Case> {
     match rpc {
         path::MEMBER_ADD => {
             let call = Call::new(rpc, MemberAddRequest { peer_urls, is_learner: true });
+            vec![Case::admin(call).or_error("etcdserver: Peer URLs already exists")]
+        }
+        path::REPLICA_ADD => {
+            let call = Call::new(rpc, proto::quoratepb::AddReplicaRequest { peer_urls });
             vec![Case::admin(call).or_error("etcdserver: Peer URLs already exists")]
         }
         path::MEMBER_UPDATE => vec![Case::admin(Call::new(rpc, MemberUpdateRequest { id, peer_urls }))],

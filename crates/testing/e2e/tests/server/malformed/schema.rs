@@ -7,7 +7,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorSet};
 
 /// The services under test: package, service, and the prefix of its methods in case titles.
-const SERVICES: [(&str, &str, &str); 12] = [
+const SERVICES: [(&str, &str, &str); 13] = [
     ("etcdserverpb", "KV", ""),
     ("etcdserverpb", "Watch", ""),
     ("etcdserverpb", "Lease", ""),
@@ -20,6 +20,7 @@ const SERVICES: [(&str, &str, &str); 12] = [
     ("grpc.reflection.v1", "ServerReflection", "Reflection/"),
     ("grpc.reflection.v1alpha", "ServerReflection", "ReflectionAlpha/"),
     ("quoratepb", "Inspect", "Inspect/"),
+    ("quoratepb", "Replicas", "Replicas/"),
 ];
 
 /// All messages by their full name, and the methods.

@@ -75,6 +75,7 @@ async fn every_kind_of_request() {
             "grpc.reflection.v1.ServerReflection",
             "grpc.reflection.v1alpha.ServerReflection",
             "quoratepb.Inspect",
+            "quoratepb.Replicas",
             "v3electionpb.Election",
             "v3lockpb.Lock",
         ];

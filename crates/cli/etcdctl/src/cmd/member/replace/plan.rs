@@ -72,7 +72,7 @@ fn may_begin(old: Option<&Member>, new: Option<&Member>, urls: &str) -> Result<(
             new = describe(new),
             old = describe(old),
         )),
-        (None, Some(new)) if new.is_learner => Err(format!(
+        (None, Some(new)) if new.is_learner && !new.is_replica() => Err(format!(
             "{UNKNOWN}. If it was removed to be replaced by {}, use `etcdctl member promote {:x}`",
             describe(new),
             new.id
@@ -80,7 +80,7 @@ fn may_begin(old: Option<&Member>, new: Option<&Member>, urls: &str) -> Result<(
         (None, Some(new)) => Err(format!("{UNKNOWN}. {urls} belongs to {}", describe(new))),
         (None, None) => Err(format!(
             "{UNKNOWN}. If it was removed already, use `etcdctl member add NAME --learner --peer-urls={}`, and `etcdctl \
-             member promote NAME` when that member has started",
+             member promote NAME` when that member has started. For a replica, only add it, with --replica",
             shell_word(urls)
         )),
     }
@@ -145,7 +145,7 @@ pub fn normalize_all(urls: &[String]) -> Vec<String> {
 }
 
 /// The first of `urls` that the member also has.
-fn shared<'a>(member: &Member, urls: &'a [String]) -> Option<&'a String> {
+pub(super) fn shared<'a>(member: &Member, urls: &'a [String]) -> Option<&'a String> {
     urls.iter().find(|url| member.peer_urls.iter().any(|own| normalize(own) == normalize(url)))
 }
 

@@ -68,9 +68,12 @@ pub fn next<'a>(members: &'a [Member], wanted: &'a List, previous: Option<&List>
     if leaving.iter().any(|member| !member.is_learner)
         && let Some((name, urls)) = wanted.0.iter().find(|(_, urls)| find(urls).is_none_or(|it| it.is_learner))
     {
+        let remedy = match find(urls) {
+            Some(member) if member.is_replica() => "It is a replica, so omit it, or promote it",
+            _ => "Correct the URL, or first let that member join",
+        };
         return Err(format!(
-            "no voter can be removed, because the list has {name} at {}, and no voter is there. Correct the URL, or \
-             first let that member join",
+            "no voter can be removed, because the list has {name} at {}, and no voter is there. {remedy}",
             urls.join(",")
         ));
     }

@@ -69,7 +69,7 @@ pub async fn check(session: &Session) -> Result<(), Doubt> {
     }
 
     let is_starting = status.errors.iter().any(|error| error == STARTING);
-    let checked = match (status.leader, status.is_learner) {
+    let checked = match (status.leader, status.refuses_clients()) {
         (0, _) if !is_starting => {
             Err("has no leader, so it is cut off, has another history, or the cluster has no quorum".to_owned())
         }
