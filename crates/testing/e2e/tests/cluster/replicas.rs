@@ -7,7 +7,7 @@ use proto::methods::path;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::path::PathBuf;
-use testkit::manual::Page;
+use testkit::manual::{Page, advised};
 use testkit::{Cluster, ELECTIONS, get_request, grant_lease, grpc, http1, in_time, put, put_request, until};
 
 const GUIDE: &str = "replicas.md";
@@ -190,6 +190,32 @@ async fn a_replica_that_has_lost_its_data_returns_as_a_replica() {
         let found = cluster.members[1].client().range(get_request("key")).await.expect("a read");
         assert_eq!(found.kvs[0].mod_revision, revision);
     }
+}
+
+#[tokio::test]
+async fn the_replacement_of_a_replica_is_finished_as_advised() {
+    let mut cluster = Cluster::plan("replica-replaced", 3, &ELECTIONS);
+    cluster.start_all();
+    cluster.make_leader(0).await;
+    let page = Page::named(GUIDE, &cluster);
+    let add = "etcdctl member add r1 --replica --peer-urls=http://127.0.0.1:1";
+    until("a replica is added", async || page.try_run(add).await.ok()).await;
+    let replace = |id: u64| format!("etcdctl member replace {id:x} http://127.0.0.1:2");
+
+    // At other URLs, the old one stays until the operator removes it.
+    let first = replicas(&cluster).await[0];
+    let output = page.run(&replace(first)).await;
+    assert_eq!(replicas(&cluster).await.len(), 2);
+    page.run(advised(&output, "member remove")).await;
+    let second = replicas(&cluster).await[0];
+    assert_ne!(second, first);
+
+    // At the same URLs, it leaves first. The new one is refused while a voter is down.
+    cluster.members[2].crash();
+    let refusal = page.try_run(&replace(second)).await.expect_err("a voter is down");
+    cluster.members[2].start();
+    until("the new replica is added", async || page.try_run(advised(&refusal, "member add")).await.ok()).await;
+    assert!(matches!(replicas(&cluster).await[..], [third] if third != second));
 }
 
 #[tokio::test]

@@ -11,11 +11,12 @@ const SOURCES: [&str; 4] = [
 ];
 
 /// The tests that cause findings, below `crates`.
-const TESTS: [&str; 4] = [
+const TESTS: [&str; 5] = [
     "testing/e2e/tests/operations/setup",
     "testing/e2e/tests/operations/archive/stores",
     "testing/e2e/tests/operations/inspect",
     "testing/e2e/tests/cluster/repair",
+    "testing/e2e/tests/cluster/replicas",
 ];
 
 /// Each test, and the commands that it takes from real output and executes. A command has one entry for each place in
@@ -46,6 +47,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("the_refusals_of_a_replacement", &["member promote"; 3]),
     ("the_refusals_of_a_replacement", &["member remove"; 5]),
     ("a_replacement_ends_although", &["member remove"]),
+    ("the_replacement_of_a_replica", &["member remove", "member add"]),
     ("the_steps_of_a_migration", &["downgrade cancel", "downgrade cancel", "migration finish", "alarm list"]),
     ("disabled_authentication_is_critical", &["auth enable"]),
     ("an_archiver_counts_as_a_backup", &["archive run"]),
