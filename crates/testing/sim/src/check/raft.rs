@@ -22,8 +22,8 @@ use store::Entry;
 pub struct Logs {
     /// By member.
     durable: BTreeMap<MemberId, DurableLog>,
-    /// The logs that members had when they lost their data. A leader may still count their acknowledgements.
-    forgotten: BTreeMap<MemberId, DurableLog>,
+    /// The logs that members had at each loss of their data. A leader may still count their acknowledgements.
+    forgotten: BTreeMap<MemberId, Vec<DurableLog>>,
     /// The candidate, by voter and term.
     votes: BTreeMap<(MemberId, Term), MemberId>,
     /// The committed entries from index 1: the entry's term, and the term of the leader that committed it.
@@ -141,14 +141,14 @@ pub fn is_durable(member: MemberId, disk: &SimDisk) {
 /// Records that a member has lost its log, or a part of it.
 pub fn forgets(logs: &mut Logs, member: MemberId) {
     if let Some(durable) = logs.durable.remove(&member) {
-        logs.forgotten.entry(member).or_insert(durable);
+        logs.forgotten.entry(member).or_default().push(durable);
     }
 }
 
 /// Records that a member may have lost any entries at the end of its log. It must keep its term and its vote.
 pub fn tears(logs: &mut Logs, member: MemberId) {
     let durable = logs.durable.get_mut(&member).expect("the member has run");
-    logs.forgotten.insert(member, durable.clone());
+    logs.forgotten.entry(member).or_default().push(durable.clone());
     durable.torn_from = Some(Index(0));
 }
 
@@ -251,7 +251,8 @@ pub fn commits(logs: &mut Logs, core: &Core) {
         status.id
     );
     let holds = |id: &&MemberId| {
-        [&logs.durable, &logs.forgotten].iter().filter_map(|of| of.get(id)).any(|log| log.holds(commit, term))
+        let forgotten = logs.forgotten.get(id).into_iter().flatten();
+        forgotten.chain(logs.durable.get(id)).any(|log| log.holds(commit, term))
     };
     let copies = status.voters.iter().filter(holds).count();
     assert!(
