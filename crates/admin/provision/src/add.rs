@@ -82,7 +82,7 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
 async fn add_learner(client: &Client, host: &Host, members: &[Member]) -> Result<Vec<Member>> {
     let added = when_healthy(async || client.member_add_as_learner(vec![host.peer_url()]).await).await;
     added.map(|added| added.members).map_err(|error| {
-        match members.iter().find(|member| member.is_learner && !member.is_replica()) {
+        match members.iter().find(|member| member.is_ordinary_learner()) {
             Some(learner) if error.kind() == ErrorKind::TooManyLearners => {
                 Error::PendingLearner { id: learner.id, urls: learner.peer_urls.join(","), source: error }
             }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cmdline::dispatch::block_on;
 use cmdline::fail::{Exit, Failure, Result};
-use quorate_client::{Client, Config};
+use quorate_client::{Client, Config, ErrorKind};
 
 /// These are below the deadline of a hook.
 const STOP_TIMEOUT: Duration = Duration::from_secs(200);
@@ -80,7 +80,7 @@ fn requires_login(endpoint: &str) -> Result<bool> {
         let client = Client::new(Config::to([endpoint]).with_timeout(REQUEST_TIMEOUT))?;
         match client.kv().get("health").await {
             Ok(_) => Ok(false),
-            Err(error) if error.has_message("etcdserver: user name is empty") => Ok(true),
+            Err(error) if error.kind() == ErrorKind::Unauthenticated => Ok(true),
             Err(error) => Err(error.into()),
         }
     })

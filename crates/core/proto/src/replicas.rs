@@ -9,6 +9,11 @@ impl Member {
     pub fn is_replica(&self) -> bool {
         self.is_learner && MemberId(self.id).has_replica_mark()
     }
+
+    /// Whether it is a learner that waits for its vote.
+    pub fn is_ordinary_learner(&self) -> bool {
+        self.is_learner && !self.is_replica()
+    }
 }
 
 impl StatusResponse {

@@ -144,9 +144,14 @@ impl Raft {
         }
 
         let before = peer.next - 1;
+        if before == Index(0) && !self.config.sends_whole_log {
+            self.send_snapshot(to);
+            return false;
+        }
+
         let compacted = self.tail.first() - 1;
         let log_term = if before < compacted { leader.retained.term(before) } else { self.tail.term(before) };
-        let Some(log_term) = log_term.filter(|_| before > Index(0) || self.config.sends_whole_log) else {
+        let Some(log_term) = log_term else {
             self.send_snapshot(to);
             return false;
         };

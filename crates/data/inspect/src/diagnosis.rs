@@ -69,7 +69,7 @@ fn diagnose_history(
     let replica_lags = observations().find(|it| it.id == leader).map(|it| it.replica_lags.clone()).unwrap_or_default();
     for (member, state) in members.iter_mut().zip(states) {
         member.set_state(state);
-        member.replica_lag = replica_lags.get(&member.id).copied().filter(|_| member.is_replica);
+        member.replica_lag = if member.is_replica { replica_lags.get(&member.id).copied() } else { None };
         member.lag = member.observation.as_ref().map_or(0, |observation| committed.saturating_sub(observation.applied));
         member.rates = rates::readings(member, previous).map(rates::rates);
     }

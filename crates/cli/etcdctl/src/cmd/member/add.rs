@@ -32,10 +32,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let urls = split(&typed)?;
     let session = Session::open(matches).await?;
     let client = session.timed();
-    let response = match LEARNER.is_on(matches) {
-        _ if REPLICA.is_on(matches) => replica(&client, urls).await?,
-        true => client.member_add_as_learner(urls).await?,
-        false => client.member_add(urls).await?,
+    let response = if REPLICA.is_on(matches) {
+        replica(&client, urls).await?
+    } else if LEARNER.is_on(matches) {
+        client.member_add_as_learner(urls).await?
+    } else {
+        client.member_add(urls).await?
     };
     let id = response.member.as_ref().map_or(0, |member| member.id);
     let joining = JoinSettings::new(id, &name, &typed, &response.members);

@@ -48,8 +48,10 @@ Replaces a member with a new one, at the same or different peer URLs
 
 Specify the old member by id or name, and the new member's peer URLs as a comma-separated list. The command prints
 the settings for starting the new member, and waits until it has caught up. The old member is removed last,
-unless it does not respond or the new member needs its URLs. In those cases it is removed first. A replica is
-replaced with a replica, and the command does not wait for that.
+unless it does not respond or the new member needs its URLs. In those cases it is removed first.
+
+For a replica, the command adds a new replica, prints the remaining steps, and ends. It removes the old one only if
+the new one needs its URLs.
 
 The command can be interrupted at any point. Run it again within 30 days: it resumes, or prints the remaining steps.
 ",
@@ -315,7 +317,7 @@ impl Replacement {
     }
 
     async fn add(&mut self, members: &[Member]) -> std::result::Result<(), StepError> {
-        let learner = members.iter().find(|member| member.is_learner && !member.is_replica());
+        let learner = members.iter().find(|member| member.is_ordinary_learner());
         let response = match (self.client.member_add_as_learner(self.urls.clone()).await, learner) {
             (Err(error), Some(learner)) if error.has_message(TOO_MANY_LEARNERS) => {
                 return Err(Failure::new(Exit::Error, learner_limit(learner)).into());

@@ -72,7 +72,7 @@ fn may_begin(old: Option<&Member>, new: Option<&Member>, urls: &str) -> Result<(
             new = describe(new),
             old = describe(old),
         )),
-        (None, Some(new)) if new.is_learner && !new.is_replica() => Err(format!(
+        (None, Some(new)) if new.is_ordinary_learner() => Err(format!(
             "{UNKNOWN}. If it was removed to be replaced by {}, use `etcdctl member promote {:x}`",
             describe(new),
             new.id
