@@ -61,7 +61,8 @@ pub fn main(config: &Config, commit: &str) -> i32 {
         }
         // As in etcd, a removal is not a failure, so a service manager does not start the member again.
         Err(reason)
-            if matches!(reason.downcast_ref(), Some(StartError::Removed { .. })) && !config.force_new_cluster =>
+            if matches!(reason.downcast_ref(), Some(StartError::Removed { .. } | StartError::Replaced { .. }))
+                && !config.force_new_cluster =>
         {
             tracing::warn!(error = %reason, "server error");
             logging::plain(&format!("etcd: {reason}"));
@@ -203,7 +204,7 @@ async fn run_member(config: &Config, commit: &str) -> Result<Option<SignalKind>,
         tokio::select! {
             signal = signals.next() => break Ok(Some(signal)),
             failure = server.failed() => match failure {
-                Failure::Removed => break Ok(None),
+                Failure::Removed | Failure::Replaced => break Ok(None),
                 Failure::FirstStart(error) if restarts < RESTARTS_MAX && can_rejoin(config, &error) => {}
                 failure => break Err(failure.into()),
             },

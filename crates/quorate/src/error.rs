@@ -75,6 +75,13 @@ pub enum StartError {
         /// The cause and the remedy.
         message: String,
     },
+    /// A restored cluster has taken the place of this member's.
+    #[error("{message}")]
+    #[non_exhaustive]
+    Replaced {
+        /// The cause and the remedy.
+        message: String,
+    },
     /// No peer responds, the cluster does not list this member, or it has etcd members that are incompatible.
     #[error("{0}")]
     Join(String),

@@ -10,8 +10,8 @@ use thiserror::Error;
 
 /// Why a member has stopped by itself. Paths in a [`Fault`] are relative to the data directory.
 ///
-/// The member has halted: it writes and acknowledges nothing more. The exceptions are [`Failure::Removed`], and
-/// [`Failure::FirstStart`] without an I/O error, after which it shuts down gracefully.
+/// The member has halted: it writes and acknowledges nothing more. The exceptions are [`Failure::Removed`],
+/// [`Failure::Replaced`], and [`Failure::FirstStart`] without an I/O error, after which it shuts down gracefully.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum Failure {
@@ -52,6 +52,9 @@ pub enum Failure {
     /// The member was removed from its cluster.
     #[error("the member has been permanently removed from the cluster")]
     Removed,
+    /// A restored cluster has taken the place of this member's.
+    #[error("a restored cluster has replaced this one")]
+    Replaced,
     /// A thread has panicked. The panic hook of the process has received the message.
     #[error("thread '{thread}' of this member panicked")]
     #[non_exhaustive]

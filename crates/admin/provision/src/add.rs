@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use proto::etcdserverpb::Member;
-use quorate_client::{Client, ErrorKind};
+use quorate_client::{Client, Code, ErrorKind};
 use syntax::hex;
 
 use crate::admin::{Admin, LIFETIME_DEFAULT};
@@ -12,6 +12,7 @@ use crate::error::{Error, Result, Warn, Warning};
 use crate::host::Host;
 use crate::issue::{self, Names};
 use crate::port::Port;
+use crate::roles::MemberRole;
 use crate::running::{Running, when_healthy};
 use crate::shared::Shared;
 use crate::{files, folders, remove, texts, update};
@@ -21,13 +22,21 @@ use crate::{files, folders, remove, texts, update};
 pub struct AddedMember {
     /// Its folder.
     pub folder: PathBuf,
-    /// The number of members, including the new one.
-    pub members: usize,
+    /// The number of members that are no replicas.
+    pub voters: usize,
 }
 
-/// Adds a learner to the running cluster, and writes its folder: `output`, or else one beside the admin folder.
-pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, warn: Warn<'_>) -> Result<AddedMember> {
+/// Adds a learner or a replica to the running cluster, and writes its folder: `output`, or else one beside the admin
+/// folder.
+pub async fn add_member(
+    admin: &Admin,
+    host: &Host,
+    role: MemberRole,
+    output: Option<PathBuf>,
+    warn: Warn<'_>,
+) -> Result<AddedMember> {
     admin.check_keys("a new host")?;
+    admin.roles()?;
     let host = &admin.place(host);
     if output.is_none() {
         admin.make_room_for(&host.name)?;
@@ -59,11 +68,20 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
         }
         _ => {}
     }
-    if !members.iter().any(is_added) {
-        members = add_learner(&running.client, host, &members).await?;
+    match members.iter().find(|member| is_added(member)) {
+        None => members = add_learner(&running.client, host, role, &members).await?,
+        Some(added) if MemberRole::of(added) != role => {
+            return Err(Error::Argument(format!(
+                "{} was added in the other role; first run `etcdctl member remove {:x}`",
+                host.peer_url(),
+                added.id
+            )));
+        }
+        Some(_) => {}
     }
 
     members.iter_mut().filter(|member| is_added(member)).for_each(|member| member.name.clone_from(&host.name));
+    admin.record_role(&host.name, Some(role), &members)?;
     let settings = texts::joining(settings, &texts::initial_cluster(&members))?;
     update::follow_members(admin, &folders, &members, warn)?;
     files::create_folder(&folder, || {
@@ -75,18 +93,22 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
         warn(Warning::BelowOtherHost(parent.clone()));
     }
     admin.warn_of_limits(warn)?;
-    Ok(AddedMember { folder, members: members.len() })
+    Ok(AddedMember { folder, voters: members.iter().filter(|member| !member.is_replica()).count() })
 }
 
 /// Returns the new member list.
-async fn add_learner(client: &Client, host: &Host, members: &[Member]) -> Result<Vec<Member>> {
-    let added = when_healthy(async || client.member_add_as_learner(vec![host.peer_url()]).await).await;
-    added.map(|added| added.members).map_err(|error| {
-        match members.iter().find(|member| member.is_ordinary_learner()) {
-            Some(learner) if error.kind() == ErrorKind::TooManyLearners => {
-                Error::PendingLearner { id: learner.id, urls: learner.peer_urls.join(","), source: error }
-            }
-            _ => Error::NotAdded(error),
+async fn add_learner(client: &Client, host: &Host, role: MemberRole, members: &[Member]) -> Result<Vec<Member>> {
+    let add = async || match role {
+        MemberRole::Voter => client.member_add_as_learner(vec![host.peer_url()]).await,
+        MemberRole::Replica => client.member_add_as_replica(vec![host.peer_url()]).await,
+    };
+
+    let added = when_healthy(add).await;
+    added.map(|added| added.members).map_err(|error| match members.iter().find(|member| member.is_ordinary_learner()) {
+        Some(learner) if error.kind() == ErrorKind::TooManyLearners => {
+            Error::PendingLearner { id: learner.id, urls: learner.peer_urls.join(","), source: error }
         }
+        _ if error.code() == Some(Code::Unimplemented) => Error::NoReplicas,
+        _ => Error::NotAdded(error),
     })
 }

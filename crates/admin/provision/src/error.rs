@@ -65,6 +65,12 @@ pub enum Error {
          with `etcdutl cluster renew --ca-key FILE`"
     )]
     NoAuthority(&'static str),
+    /// The member that was asked cannot add a replica.
+    #[error(
+        "a member runs etcd, or a build of Quorate without replicas; nothing was changed. First run `etcdutl cluster \
+         apply --upgrade`"
+    )]
+    NoReplicas,
     /// This admin folder is from before a rotation.
     #[error(
         "the members have an authority that {} lacks, so it is probably an outdated copy; nothing was changed. Use \

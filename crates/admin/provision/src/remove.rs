@@ -47,12 +47,14 @@ pub async fn remove_client(admin: &Admin, user: &str, warn: Warn<'_>) -> Result<
     unless(client.role_delete(user).await, ErrorKind::RoleNotFound).map(drop)
 }
 
-/// Removes the member on a host, if there is one, and revokes the host. Returns the number of remaining members.
+/// Removes the member on a host, if there is one, and revokes the host. Returns the number of remaining members that are
+/// no replicas.
 pub async fn remove_member(admin: &Admin, name: &str, warn: Warn<'_>) -> Result<usize> {
     check_name(name)?;
     if admin.has_shared_keys()? {
         return Err(Error::SharedKeys);
     }
+    admin.roles()?;
     let mut running = Running::connect(admin).await?;
     running.warn_if_outdated(admin, warn)?;
     // A member that was renamed may be down, and two may have the files of one host.
@@ -67,6 +69,11 @@ pub async fn remove_member(admin: &Admin, name: &str, warn: Warn<'_>) -> Result<
     let member = running.member_on(admin, name).cloned();
     match &member {
         Some(_) if running.members.len() == 1 => return Err(Error::Argument(format!("{name} is the last member"))),
+        Some(member) if running.members.iter().all(|it| it.id == member.id || it.is_replica()) => {
+            return Err(Error::Argument(format!(
+                "{name} is the last voter; first give a replica a vote in admin/roles.yaml, and run apply"
+            )));
+        }
         Some(member) => {
             // The member stops before it can answer.
             let others = Vec::from_iter(admin.endpoints()?.into_iter().filter(|url| !member.client_urls.contains(url)));
@@ -85,9 +92,10 @@ pub async fn remove_member(admin: &Admin, name: &str, warn: Warn<'_>) -> Result<
     if !revoke_host(admin, &running, name).await? && admin.ledger()?.current(HolderKind::Host, name).generation == 0 {
         return Err(Error::Argument(format!("there is no host {name}; `etcdctl member list` has the names")));
     }
+    admin.record_role(name, None, &running.members)?;
     warn_of_gaps(admin, &running, warn)?;
     update::follow_members(admin, &folders::all(admin, Some(&running), &drop)?, &running.members, warn)?;
-    Ok(running.members.len())
+    Ok(running.members.iter().filter(|member| !member.is_replica()).count())
 }
 
 /// Revokes the host of this name, which has no member. Returns whether the admin folder or a member knew a valid one.

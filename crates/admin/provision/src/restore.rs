@@ -21,9 +21,10 @@ use crate::init::archive_location;
 use crate::issue::{self, Names};
 use crate::port::Port;
 use crate::replaced::{Recovery, Replaced};
+use crate::roles::MemberRole;
 use crate::settings::Settings;
 use crate::shared::{BASE_FILE, Shared, VARIABLES_FILE};
-use crate::{overrides, rehearsal, texts};
+use crate::{overrides, rehearsal, texts, update};
 
 /// The beginning of 2026, from which [`first_revision`] counts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
@@ -68,8 +69,10 @@ impl Backup<'_> {
 
 /// The members of the restored cluster, and the old folders from which they take their settings.
 pub struct Layout<'a> {
-    /// The members.
+    /// The voters.
     pub hosts: Vec<Host>,
+    /// Their folders get no data, and `apply` adds them when the cluster runs.
+    pub replicas: Vec<Host>,
     /// Whether the original keeps running. The copy then has no archive.
     pub is_rehearsal: bool,
     /// What `recover` has found, if it has chosen the backup.
@@ -95,6 +98,7 @@ impl<'a> Layout<'a> {
         }
         files::check_unused(output)?;
         let folders = admin.map(|admin| folders::all(admin, None, warn)).transpose()?.unwrap_or_default();
+        let are_former = hosts.is_empty();
         let hosts = match (admin, hosts) {
             (Some(admin), []) => Host::parse_all(&former_hosts(admin, &folders)?)?,
             (None, []) => {
@@ -106,8 +110,9 @@ impl<'a> Layout<'a> {
             }
             _ => Host::parse_all(hosts)?,
         };
-        let layout = Layout {
+        let mut layout = Layout {
             hosts: hosts.iter().map(|host| admin.map_or_else(|| host.clone(), |admin| admin.place(host))).collect(),
+            replicas: Vec::new(),
             is_rehearsal: false,
             recovery: None,
             variables: None,
@@ -120,6 +125,11 @@ impl<'a> Layout<'a> {
             && !layout.hosts.iter().all(|host| layout.is_unmoved(host))
         {
             admin.check_keys("a new host")?;
+        }
+        if let Some(admin) = admin
+            && are_former
+        {
+            layout.keep_replicas(&Vec::from_iter(admin.roles()?.into_keys()))?;
         }
 
         for (path, text) in layout.hosts.iter().filter_map(|host| layout.former(host)) {
@@ -136,6 +146,20 @@ impl<'a> Layout<'a> {
             others.map(|it| it.path()).filter(|it| !is_written(it)).map(Warning::NotCopied).for_each(warn);
         }
         Ok(layout)
+    }
+
+    /// Makes replicas of the old hosts with these names, unless they are among the voters.
+    pub fn keep_replicas(&mut self, names: &[String]) -> Result<()> {
+        let Some(admin) = self.admin else { return Ok(()) };
+        let is_kept = |name: &String| names.contains(name) && self.hosts.iter().all(|host| host.name != *name);
+
+        for folder in self.folders.iter().filter(|folder| !folder.is_client() && is_kept(&folder.holder.name)) {
+            let Some(url) = folder.settings.iter().flat_map(client_urls).next() else { continue };
+            let replica = admin.place(&Host::parse(&argument(&folder.holder.name, url))?);
+            self.hosts.iter().try_for_each(|it| replica.check_beside(&it.name, &[it.client_url(), it.peer_url()]))?;
+            self.replicas.push(replica);
+        }
+        Ok(())
     }
 
     /// The old folder of a member, and its `etcd.yaml`. A new name takes that of another member, because `common.yaml`
@@ -273,68 +297,97 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Writes all folders, and returns those of the members with their revision. If that fails, none is left.
+    /// Writes all folders, and returns those of the voters with their revision. If that fails, none is left.
     pub fn write(&self, backup: &Backup<'_>, snapshot: &Path, warn: Warn<'_>) -> Result<(Vec<PathBuf>, i64)> {
         let revision = first_revision(backup.state.highest_revision, SystemTime::now())?;
         files::create_folder(self.output, || {
             let admin = self.write_admin(backup)?;
             self.write_records(&admin, backup)?;
-            let shared = Shared::read(&admin)?;
-            let ledger = admin.record(|ledger| ledger.merge(&backup.later))?;
-            let mut users = Vec::new();
-            let clients = ledger.revocations().filter(|it| it.kind == HolderKind::Client);
-            let removed: Vec<_> = clients.map(|it| (it.name.clone(), it.revocation())).collect();
+
             let common = admin.common()?;
-            let texts =
-                self.hosts.iter().map(|host| self.configuration(host, common.text())).collect::<Result<Vec<_>>>()?;
-            let entries = self
-                .hosts
-                .iter()
-                .zip(&texts)
-                .flat_map(|(host, text)| peer_urls(text).split(',').map(|url| format!("{}={url}", host.name)));
-            let initial_cluster = entries.collect::<Vec<_>>().join(",");
-            let write = |(host, text): (&Host, &Settings)| {
-                let folder = self.output.join(&host.name);
-                files::create_directory(&folder)?;
-                let flags = offline::Restore {
-                    snapshot: snapshot.to_owned(),
-                    data_dir: folder.join("data"),
-                    wal_dir: None,
-                    name: host.name.clone(),
-                    initial_cluster: initial_cluster.clone(),
-                    initial_cluster_token: backup.token.clone(),
-                    initial_advertise_peer_urls: peer_urls(text).to_owned(),
-                    skip_hash_check: false,
-                    bump_revision: revision.abs_diff(backup.state.point.revision),
-                    lock_timeout: None,
-                };
-                let data = offline::restore_without(&flags, &removed)?;
-                users = data.users;
-                files::write(&folder.join("data").join(offline::RESTORED), "", SECRET)?;
+            let configure = |host: &Host| Ok((host.clone(), self.configuration(host, common.text())?));
+            let voters = self.hosts.iter().map(configure).collect::<Result<Vec<_>>>()?;
+            let replicas = self.replicas.iter().map(configure).collect::<Result<Vec<_>>>()?;
+            let data = self.write_data(&admin, backup, snapshot, revision, &voters)?;
+            admin.record(|ledger| ledger.merge(&Ledger::of_roles(&data.roles)))?;
+
+            for member in voters.iter().chain(&replicas) {
+                // A replica joins alone, so it names no other one.
+                let own = replicas.iter().filter(|(host, _)| *host == member.0);
+                let list = initial_cluster(voters.iter().chain(own));
                 // With the state `existing`, a folder that has lost its data cannot begin an empty cluster.
-                let settings = texts::joining(restored(text.clone(), backup)?, &initial_cluster)?;
-                admin.record(|ledger| ledger.merge(&Ledger::of_roles(&data.roles)))?;
-                issue::write_member(&admin, &folder, &host.name, &settings, &self.added_names(host), warn)?;
-                if let Some((old, text)) = self.former(host) {
-                    copy_files(old, &folder, &|name| name != "etcd.yaml" && !name.contains(".log"))?;
-                    let [from, to] =
-                        [text.get("name").unwrap_or_default(), &host.name].map(|name| format!("/{name}/etcd.yaml"));
-                    let unit = folder.join("etcd.default");
-                    files::write(&unit, &files::read(&unit)?.replace(&from, &to), SECRET)?;
-                    shared.update_variables(&folder)?;
-                    restore_base(&folder.join(BASE_FILE), backup)?;
-                    let file = folder.join("etcd.yaml");
-                    let chosen = overrides::read(&admin.path.join(overrides::DIRECTORY), &folder)?;
-                    files::write(&file, overrides::add(Settings::read(&file)?, &chosen)?.text(), PUBLIC)?;
-                } else {
-                    shared.begin(&folder)?;
-                }
-                Ok(folder)
-            };
-            let folders = self.hosts.iter().zip(&texts).map(write).collect::<Result<_>>()?;
+                let settings = texts::joining(restored(member.1.clone(), backup)?, &list)?;
+                self.write_member(&admin, &member.0, &settings, backup, warn)?;
+            }
+
             admin.warn_of_limits(warn)?;
-            self.copy_clients(&admin, &users, warn).map(|()| (folders, revision))
+            self.copy_clients(&admin, &data.users, warn)?;
+            Ok((self.hosts.iter().map(|host| self.output.join(&host.name)).collect(), revision))
         })
+    }
+
+    /// Restores the data directories of all voters at the same time, because the cluster is down meanwhile.
+    fn write_data(
+        &self,
+        admin: &Admin,
+        backup: &Backup<'_>,
+        snapshot: &Path,
+        revision: i64,
+        voters: &[(Host, Settings)],
+    ) -> Result<offline::Restored> {
+        let ledger = admin.record(|ledger| ledger.merge(&backup.later))?;
+        let clients = ledger.revocations().filter(|it| it.kind == HolderKind::Client);
+        let removed = Vec::from_iter(clients.map(|it| (it.name.clone(), it.revocation())));
+
+        let flags = voters.iter().map(|(host, text)| offline::Restore {
+            snapshot: snapshot.to_owned(),
+            data_dir: self.output.join(&host.name).join("data"),
+            wal_dir: None,
+            name: host.name.clone(),
+            initial_cluster: initial_cluster(voters.iter()),
+            initial_cluster_token: backup.token.clone(),
+            initial_advertise_peer_urls: peer_urls(text).to_owned(),
+            skip_hash_check: false,
+            bump_revision: revision.abs_diff(backup.state.point.revision),
+            lock_timeout: None,
+        });
+        let restore = |flags: offline::Restore| -> Result<offline::Restored> {
+            files::create_directory(flags.data_dir.parent().expect("it is in a folder"))?;
+            let data = offline::restore_without(&flags, &removed)?;
+            files::write(&flags.data_dir.join(offline::RESTORED), "", SECRET).map(|()| data)
+        };
+
+        let all = std::thread::scope(|scope| {
+            let threads = Vec::from_iter(flags.map(|flags| scope.spawn(|| restore(flags))));
+            threads.into_iter().map(|it| it.join().expect("a restore does not panic")).collect::<Result<Vec<_>>>()
+        });
+        Ok(all?.pop().expect("a cluster has a voter"))
+    }
+
+    /// Writes the keys and the settings of a member, with the other files of its old folder.
+    fn write_member(
+        &self,
+        admin: &Admin,
+        host: &Host,
+        settings: &Settings,
+        backup: &Backup<'_>,
+        warn: Warn<'_>,
+    ) -> Result<()> {
+        let folder = self.output.join(&host.name);
+        let shared = Shared::read(admin)?;
+        issue::write_member(admin, &folder, &host.name, settings, &self.added_names(host), warn)?;
+        let Some((old, text)) = self.former(host) else { return shared.begin(&folder) };
+
+        copy_files(old, &folder, &|name| name != "etcd.yaml" && !name.contains(".log"))?;
+        let [from, to] = [text.get("name").unwrap_or_default(), &host.name].map(|name| format!("/{name}/etcd.yaml"));
+        let unit = folder.join("etcd.default");
+        files::write(&unit, &files::read(&unit)?.replace(&from, &to), SECRET)?;
+        shared.update_variables(&folder)?;
+        restore_base(&folder.join(BASE_FILE), backup)?;
+
+        let file = folder.join("etcd.yaml");
+        let chosen = overrides::read(&admin.path.join(overrides::DIRECTORY), &folder)?;
+        files::write(&file, overrides::add(Settings::read(&file)?, &chosen)?.text(), PUBLIC)
     }
 
     fn write_admin(&self, backup: &Backup<'_>) -> Result<Admin> {
@@ -376,7 +429,10 @@ impl<'a> Layout<'a> {
         admin.record(|ledger| self.add_revocations(ledger))?;
         // The old hosts must not reach the new peer ports. With shared keys, a rotation is needed for that.
         if !keeps_peers {
-            let issuer = Issuer::generate(&issuer_file(&path, Port::Peer), &authority_name(Port::Peer), None)?;
+            let mut issuer = Issuer::generate(&issuer_file(&path, Port::Peer), &authority_name(Port::Peer), None)?;
+            let mut replaced = old.retiring(Port::Peer)?;
+            replaced.insert(0, old.issuer(Port::Peer)?);
+            issuer.add_notices(&replaced)?;
             write_authority(&path, Port::Peer, &issuer, &issuer.added_to(b""))?;
             admin.record(Ledger::forget_hosts)?;
         }
@@ -387,6 +443,12 @@ impl<'a> Layout<'a> {
     fn write_records(&self, admin: &Admin, backup: &Backup<'_>) -> Result<()> {
         let old: Vec<&Settings> = configurations(&self.folders).map(|(_, text)| text).collect();
         Replaced::new(&old, &backup.state.urls, self.is_rehearsal, self.recovery.clone()).write(admin)?;
+
+        if !self.replicas.is_empty() {
+            let voters = self.hosts.iter().map(|host| (host.name.clone(), MemberRole::Voter));
+            let replicas = self.replicas.iter().map(|host| (host.name.clone(), MemberRole::Replica));
+            admin.write_roles(&voters.chain(replicas).collect())?;
+        }
 
         if let Some(old) = self.admin {
             // The hosts of a rehearsal have no use for the keys of the archive.
@@ -409,6 +471,7 @@ impl<'a> Layout<'a> {
             return Ok(());
         }
         let (urls, ledger) = (admin.endpoints()?, admin.ledger()?);
+        let replicas = Vec::from_iter(self.replicas.iter().map(Host::client_url));
         for Folder { path, holder, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
             if ledger.is_revoked(holder) {
                 warn(Warning::Skipped(path.clone(), Skip::Revoked(holder.clone())));
@@ -422,7 +485,7 @@ impl<'a> Layout<'a> {
             }
             copy_files(path, &folder, &|_| true)?;
             // A tunnel or a load balancer still leads to the old cluster.
-            set_endpoints(&folder, &urls)?;
+            set_endpoints(&folder, &update::followed(path, &urls, &replicas).unwrap_or_else(|| urls.clone()))?;
         }
         Ok(())
     }
@@ -524,7 +587,7 @@ fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
     let host = |url: &String| {
         let text = configurations(folders).map(|(_, text)| text).find(|text| client_urls(text).any(|it| it == url));
         let name = text.and_then(|text| text.get("name"));
-        name.map(|name| format!("{name}={}", url.split_once("://").map_or(&**url, |(_, place)| place))).ok_or_else(|| {
+        name.map(|name| argument(name, url)).ok_or_else(|| {
             Error::Argument(format!(
                 "no folder beside {} is that of the member at {url}; give all members, such as m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3",
                 admin.path.display()
@@ -534,8 +597,18 @@ fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
     endpoints(&admin.path)?.iter().map(host).collect()
 }
 
+/// `NAME=HOST:PORT` for a client URL.
+fn argument(name: &str, url: &str) -> String {
+    format!("{name}={}", url.split_once("://").map_or(url, |(_, place)| place))
+}
+
 fn configurations(folders: &[Folder]) -> impl Iterator<Item = (&Path, &Settings)> {
     folders.iter().filter_map(|folder| Some((&*folder.path, folder.settings.as_ref()?)))
+}
+
+fn initial_cluster<'a>(members: impl Iterator<Item = &'a (Host, Settings)>) -> String {
+    let entries = members.flat_map(|(host, text)| peer_urls(text).split(',').map(|url| format!("{}={url}", host.name)));
+    Vec::from_iter(entries).join(",")
 }
 
 fn peer_urls(text: &Settings) -> &str {

@@ -90,6 +90,11 @@ impl Settings {
         self.values.get(name).map(|(value, _)| value)
     }
 
+    /// Whether the file has this key more than once.
+    pub(crate) fn is_repeated(&self, name: &str) -> bool {
+        self.entries(name).count() > 1
+    }
+
     /// The names of the settings whose values differ from those in `other`, sorted.
     pub fn differences(&self, other: &Settings) -> Vec<String> {
         let names: BTreeSet<&String> = self.values.keys().chain(other.values.keys()).collect();

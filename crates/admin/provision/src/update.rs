@@ -157,10 +157,7 @@ fn renew_host(
 /// Writes the member list into the folders of clients, and of members that have started. If a member's folder is
 /// installed again after a lost disk, it then joins, and cannot begin an empty cluster.
 pub fn follow_members(admin: &Admin, folders: &[Folder], members: &[Member], warn: Warn<'_>) -> Result<()> {
-    let current = all_client_urls(admin, members);
-    for Folder { path, .. } in folders.iter().filter(|folder| folder.is_client()) {
-        follow_endpoints(path, &current, warn)?;
-    }
+    follow_endpoints(admin, folders, members, warn)?;
     for (path, old) in folders.iter().filter_map(|folder| Some((&folder.path, folder.settings.as_ref()?))) {
         if members.iter().any(|member| !member.client_urls.is_empty() && old.get("name") == Some(&member.name)) {
             let new = texts::joining(old.clone(), &texts::initial_cluster(members))?;
@@ -172,14 +169,36 @@ pub fn follow_members(admin: &Admin, folders: &[Folder], members: &[Member], war
     Ok(())
 }
 
-/// Gives a client's folder the `new` URLs if it has one of them. Others can be those of a tunnel or a load balancer, or
-/// of members that have all moved, and only the operator can tell.
-fn follow_endpoints(folder: &Path, new: &[String], warn: Warn<'_>) -> Result<()> {
-    if endpoints(folder).is_ok_and(|urls| urls.iter().any(|url| new.contains(url))) {
-        return set_endpoints(folder, new);
+/// Updates the endpoints in the folders of clients, after a member has changed its role.
+pub fn follow_roles(admin: &Admin, members: &[Member]) -> Result<()> {
+    follow_endpoints(admin, &folders::all(admin, None, &drop)?, members, &drop)
+}
+
+fn follow_endpoints(admin: &Admin, folders: &[Folder], members: &[Member], warn: Warn<'_>) -> Result<()> {
+    let voters = all_client_urls(admin, members);
+    let replicas = members.iter().filter(|member| member.is_replica()).flat_map(|member| client_urls(admin, member));
+    let replicas = Vec::from_iter(replicas);
+
+    for Folder { path, .. } in folders.iter().filter(|folder| folder.is_client()) {
+        match followed(path, &voters, &replicas) {
+            Some(urls) => set_endpoints(path, &urls)?,
+            None => warn(Warning::EndpointsKept(path.join("endpoints"), voters.clone())),
+        }
     }
-    warn(Warning::EndpointsKept(folder.join("endpoints"), new.to_vec()));
     Ok(())
+}
+
+/// A client's folder that names a voter gets all of them. One that names only replicas is near those, and keeps them.
+/// Other URLs can be those of a tunnel or a load balancer, or of members that have all moved, and only the operator can
+/// tell.
+pub fn followed(folder: &Path, voters: &[String], replicas: &[String]) -> Option<Vec<String>> {
+    let mut urls = endpoints(folder).ok()?;
+    if urls.iter().any(|url| voters.contains(url)) {
+        return Some(voters.to_vec());
+    }
+
+    urls.retain(|url| replicas.contains(url));
+    Some(urls).filter(|urls| !urls.is_empty())
 }
 
 /// Replicas are omitted, because they may be far from the applications.

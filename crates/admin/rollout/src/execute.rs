@@ -1,15 +1,17 @@
 //! Takes the steps of a plan. Before each restart, it asks the cluster again.
 
+mod roles;
+
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use inspect::words::{duration, list};
-use provision::{ClientFolder, Position};
+use provision::{ClientFolder, MemberRole, Position};
 
 use crate::error::{Error, Result, failed};
 use crate::gather::{POLL, Rollout};
-use crate::health::Health;
+use crate::health::{Health, leads, listed};
 use crate::plan::{Change, Plan, Switch};
 use crate::situation::{Host, Presence, Role, Wanted};
 use crate::wire::{Former, Installation, Installed, Request, UnitState, UnitStatus};
@@ -53,7 +55,10 @@ impl Rollout<'_> {
         plan.updates.iter().try_for_each(|change| run.update(change))?;
         run.start_together(&plan.together)?;
         run.start_in_turn(plan.in_turn.clone())?;
-        if (plan.together.is_empty() && plan.in_turn.is_empty()) || run.rollout.situation.decisions.returns {
+        plan.roles.iter().try_for_each(|step| run.change_role(step))?;
+        if (plan.together.is_empty() && plan.in_turn.is_empty() && plan.roles.is_empty())
+            || run.rollout.situation.decisions.returns
+        {
             return run.retire_data().map(|()| plan.gaps.clone());
         }
         run.finish()
@@ -91,7 +96,7 @@ impl Run<'_, '_> {
         let stopped = plan.stops.iter().copied().filter(is_unconfirmed);
         let numbers: Vec<usize> = restarted.map(|change| change.host).chain(stopped).collect();
 
-        if self.rollout.health(&numbers).is_some_and(|health| health.has_quorum()) {
+        if self.rollout.health(&numbers, &[]).is_some_and(|health| health.has_quorum()) {
             let text = "the members have a quorum by now, so nothing was changed. Repeat this command for a new plan";
             return Err(Error::Failed(text.to_owned()));
         }
@@ -327,11 +332,10 @@ impl Run<'_, '_> {
     fn start_in_turn(&mut self, mut changes: Vec<Change>) -> Result<()> {
         while !changes.is_empty() {
             // The leadership may have moved since the plan.
-            let health = self.health().unwrap_or_default();
-            let leads = |change: &Change| {
-                health.at(&change.peer_url).and_then(|it| it.observation.as_ref()).is_some_and(|it| it.is_leader)
-            };
-            let change = changes.remove(changes.iter().position(|change| !leads(change)).unwrap_or(0));
+            let health = self.health(&[changes[0].host]);
+            let rank = |change: &Change| health.at(&change.peer_url).map(|it| (it.is_replica, leads(it)));
+            let next = (0..changes.len()).min_by_key(|index| rank(&changes[*index])).expect("one is left");
+            let change = changes.remove(next);
 
             let served = self.served_before(&change, &health);
             self.await_safe_restart(&change)?;
@@ -357,10 +361,21 @@ impl Run<'_, '_> {
         Ok(())
     }
 
-    fn health(&mut self) -> Option<Health> {
-        let answering = self.rollout.situation.members().filter(|(_, host, _)| host.found.is_ok());
-        let numbers: Vec<usize> = answering.map(|(number, ..)| number).collect();
-        self.rollout.health(&numbers)
+    /// Asks the voters, and the replicas on these hosts. Any other one may be slow or down, and must delay no step.
+    fn health(&mut self, hosts: &[usize]) -> Health {
+        let situation = &self.rollout.situation;
+        let is_skipped = |number: &usize| {
+            let host = &situation.hosts[*number];
+            let is_promoted = situation.roles.get(&host.name) == Some(&MemberRole::Voter);
+            situation.is_replica(host) && !is_promoted && !hosts.contains(number)
+        };
+        let (skipped, mut asked): (Vec<_>, Vec<_>) =
+            situation.members().map(|(number, ..)| number).partition(is_skipped);
+
+        asked.retain(|number| situation.hosts[*number].found.is_ok());
+        asked.sort_by_key(|number| situation.is_replica(&situation.hosts[*number]));
+        let skipped = Vec::from_iter(skipped.into_iter().map(|number| self.wanted(number).peer_url.clone()));
+        self.rollout.health(&asked, &skipped).unwrap_or_default()
     }
 
     /// Waits until the quorum does not depend on a member.
@@ -371,7 +386,7 @@ impl Run<'_, '_> {
 
         let deadline = Instant::now() + QUORUM_TIMEOUT.min(self.wait);
         loop {
-            let health = self.health().unwrap_or_default();
+            let health = self.health(&[change.host]);
             if health.at(&change.peer_url).is_some_and(|member| health.may_restart(member)) {
                 return Ok(());
             }
@@ -394,7 +409,7 @@ impl Run<'_, '_> {
         let deadline = Instant::now() + self.wait;
         let mut since = None;
         while !started.is_empty() && since.is_none_or(|since: Instant| since.elapsed() < SETTLING) {
-            let health = self.health().unwrap_or_default();
+            let health = self.health(&Vec::from_iter(started.iter().map(|(change, _)| change.host)));
             let mut pending = None;
             for (change, first) in started {
                 let unit_status: UnitStatus = self.call(change.host, Request::UnitStatus)?;
@@ -424,20 +439,20 @@ impl Run<'_, '_> {
     /// The applications that this member admits, or another one if it is down. `None` if it does not even serve the
     /// operator. The change may then be the remedy, and may work only once all members have it.
     fn served_before(&mut self, change: &Change, health: &Health) -> Option<Vec<ClientFolder>> {
-        let is_voter =
-            |wanted: &Wanted| health.at(&wanted.peer_url).is_some_and(|it| !it.is_learner && health.is_up(it));
-        let voters =
-            self.rollout.situation.members().filter(|(_, host, wanted)| host.found.is_ok() && is_voter(wanted));
-        let (number, ..) = voters.max_by_key(|(number, ..)| *number == change.host)?;
+        let serves = |wanted: &Wanted| {
+            health.at(&wanted.peer_url).is_some_and(|it| !listed(it).is_ordinary_learner() && health.is_up(it))
+        };
+        let serving = self.rollout.situation.members().filter(|(_, host, wanted)| host.found.is_ok() && serves(wanted));
+        let (number, ..) = serving.max_by_key(|(number, ..)| *number == change.host)?;
 
         // A moment without a leader must not excuse the member from the test after its restart.
         let serves = (0..BASELINE_ATTEMPTS).any(|_| self.rollout.read_and_write(number).is_ok());
         serves.then(|| self.rollout.admitted(number))
     }
 
-    /// Waits until a client can read and write at a member that has returned. A learner serves none.
+    /// Waits until a client can read and write at a member that has returned. An ordinary learner serves none.
     fn await_service(&mut self, change: &Change, applications: &[ClientFolder]) -> Option<Absence> {
-        if self.health().is_some_and(|health| health.at(&change.peer_url).is_some_and(|member| member.is_learner)) {
+        if self.health(&[]).at(&change.peer_url).is_some_and(|member| listed(member).is_ordinary_learner()) {
             return None;
         }
 
@@ -469,7 +484,7 @@ impl Run<'_, '_> {
             return None;
         }
 
-        let error = match self.rollout.survey_through(change.host) {
+        let error = match self.rollout.survey_through(change.host, &[]) {
             Ok(health) => health.at(&change.peer_url).filter(|it| it.observation.is_none())?.error.clone(),
             Err(error) => error.to_string(),
         };
@@ -488,7 +503,7 @@ impl Run<'_, '_> {
             _ if unit_status.state != UnitState::Ready => Some("has not joined a quorum"),
             None => Some("does not follow the leader"),
             Some(_) if was_listening && !unit_status.is_listening => Some("accepts no connection at its client URL"),
-            Some(member) if member.is_learner && is_promoted => Some("has no vote yet"),
+            Some(member) if listed(member).is_ordinary_learner() && is_promoted => Some("has no vote yet"),
             Some(_) => None,
         }
     }
@@ -562,13 +577,16 @@ impl Run<'_, '_> {
         self.rollout.refresh(&drop)?;
 
         let situation = &self.rollout.situation;
-        let Plan { updates, together, in_turn, obstacles, mut gaps, .. } = Plan::new(situation);
+        let Plan { updates, together, in_turn, roles, obstacles, mut gaps, .. } = Plan::new(situation);
         for change in together.iter().chain(&in_turn).filter(|change| change.needs_start) {
             gaps.push(format!(
                 "{}: {}. Repeat this command",
                 self.host(change.host).title(),
                 change.describe(situation)
             ));
+        }
+        for step in &roles {
+            gaps.push(format!("{}: {}. Repeat this command", self.host(step.host()).title(), step.describe(situation)));
         }
         if situation.quorum().is_none() && !situation.is_local {
             gaps.push("the cluster has lost its quorum meanwhile. `etcdctl doctor` finds the cause".to_owned());

@@ -1,6 +1,7 @@
 //! Reads the folders, connects to their hosts, and asks these for the facts.
 
 use std::path::{Path, PathBuf};
+use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
 use prost::Message;
@@ -85,10 +86,7 @@ impl<'a> Rollout<'a> {
             operator: Some(Operator { admin, shared: Shared::read(admin)?, destinations, folders }),
             situation,
         };
-        for number in 0..rollout.situation.hosts.len() {
-            let link = rollout.open(number)?;
-            rollout.links.push(link);
-        }
+        rollout.open_links()?;
         rollout.refresh(options.warn).map(|()| rollout)
     }
 
@@ -132,24 +130,41 @@ impl<'a> Rollout<'a> {
         rollout.refresh(options.warn).map(|()| rollout)
     }
 
-    fn open(&mut self, number: usize) -> Result<Option<Link>> {
-        let host = &self.situation.hosts[number];
-        // A removed host may have a successor at its address.
-        let is_taken = self.situation.members().any(|(_, other, _)| other.address == host.address);
-        if host.wanted().is_none() && is_taken {
-            return Ok(None);
-        }
+    /// Connects to one host after the other, because ssh may ask a question on the terminal. For the same reason, this
+    /// shows no progress. The lost hosts are tried meanwhile, because each takes until its timeout.
+    fn open_links(&mut self) -> Result<()> {
+        let destinations = &self.operator.as_ref().expect("only an operator uses ssh").destinations;
+        let (situation, payloads) = (&self.situation, &self.payloads);
+        let open = |host: &Host| {
+            // A removed host may have a successor at its address.
+            let is_taken = situation.members().any(|(_, other, _)| other.address == host.address);
+            (host.wanted().is_some() || !is_taken)
+                .then(|| Link::open(&host.name, &destinations.of(&host.address), payloads))
+        };
 
-        // This shows no progress, because ssh may ask a question on the terminal.
-        let destination = self.operator.as_ref().expect("only an operator uses ssh").destinations.of(&host.address);
-        match Link::open(&host.name, &destination, &self.payloads) {
-            Ok(mut link) if self.options.locks => link.call::<()>(&Request::Lock).map(|()| Some(link)),
-            Ok(link) => Ok(Some(link)),
-            Err(unlinked) => {
-                self.situation.hosts[number].found = Err(unlinked);
-                Ok(None)
+        let opened = std::thread::scope(|scope| {
+            let hosts = situation.hosts.iter();
+            let lost = Vec::from_iter(hosts.clone().map(|it| situation.is_lost(it).then(|| scope.spawn(|| open(it)))));
+            let others = Vec::from_iter(hosts.map(|it| if situation.is_lost(it) { None } else { open(it) }));
+            let join = |(lost, other): (Option<ScopedJoinHandle<'_, _>>, _)| {
+                lost.map_or(other, |thread| thread.join().expect("connecting does not panic"))
+            };
+            Vec::from_iter(lost.into_iter().zip(others).map(join))
+        });
+
+        for (host, opened) in self.situation.hosts.iter_mut().zip(opened) {
+            let mut link = opened.transpose().unwrap_or_else(|unlinked| {
+                host.found = Err(unlinked);
+                None
+            });
+            if let Some(link) = &mut link
+                && self.options.locks
+            {
+                link.call::<()>(&Request::Lock)?;
             }
+            self.links.push(link);
         }
+        Ok(())
     }
 
     /// Reads the facts of all hosts, and derives their files from them.
@@ -197,6 +212,7 @@ impl<'a> Rollout<'a> {
                 .collect::<Vec<_>>()
         };
         let mut own = of(Presence::Own);
+        own.sort_by_key(|number| situation.is_replica(&situation.hosts[*number]));
         own.extend(of(Presence::Vacant).into_iter().filter(|number| situation.hosts[*number].is_pending()));
         let foreign = of(Presence::Foreign);
 
@@ -211,10 +227,8 @@ impl<'a> Rollout<'a> {
     fn settled_health(&mut self, hosts: &[usize]) -> Option<Health> {
         let deadline = Instant::now() + ELECTION_TIMEOUT;
         loop {
-            let health = self.health(hosts);
-            let is_electing =
-                |health: &Health| !health.has_quorum() && health.observations().count() > health.voters() / 2;
-            if !health.as_ref().is_some_and(is_electing) || Instant::now() >= deadline {
+            let health = self.health(hosts, &[]);
+            if !health.as_ref().is_some_and(Health::is_electing) || Instant::now() >= deadline {
                 return health;
             }
             std::thread::sleep(POLL);
@@ -222,14 +236,15 @@ impl<'a> Rollout<'a> {
     }
 
     /// Asks through one of these hosts after the other, until one sees a quorum. `None` if no member answers.
-    pub(crate) fn health(&mut self, hosts: &[usize]) -> Option<Health> {
+    /// The members at the `skipped` peer URLs are not asked.
+    pub(crate) fn health(&mut self, hosts: &[usize], skipped: &[String]) -> Option<Health> {
         if self.situation.is_mixed() {
             return self.mixed_health(hosts);
         }
 
         let mut best: Option<Health> = None;
         for &number in hosts {
-            let Ok(health) = self.survey_through(number) else { continue };
+            let Ok(health) = self.survey_through(number, skipped) else { continue };
             if health.has_quorum() {
                 return Some(health);
             }
@@ -241,8 +256,9 @@ impl<'a> Rollout<'a> {
     }
 
     /// The members as one host sees them at their peer ports.
-    pub(crate) fn survey_through(&mut self, number: usize) -> Result<Health> {
-        let encoded: Vec<u8> = self.link(number).call(&Request::Survey)?;
+    pub(crate) fn survey_through(&mut self, number: usize, skipped: &[String]) -> Result<Health> {
+        let request = if skipped.is_empty() { Request::Survey } else { Request::SurveyWithout(skipped.to_vec()) };
+        let encoded: Vec<u8> = self.link(number).call(&request)?;
         let survey = SurveyResponse::decode(&encoded[..]).map_err(|error| Error::Failed(error.to_string()))?;
         Ok(Health::new(survey.members, &self.given()))
     }
@@ -287,7 +303,7 @@ impl<'a> Rollout<'a> {
         Ok(Plan::new(&self.situation))
     }
 
-    /// The peer URLs to which a host has not connected before.
+    /// The peer URLs to which a host has not connected before. No new host waits for a replica that is cut off.
     fn new_links(&self, number: usize) -> Vec<String> {
         let is_new = |host: &Host| self.situation.own(host).is_none() && !host.is_pending();
         let is_listening = |host: &Host| {
@@ -297,7 +313,9 @@ impl<'a> Rollout<'a> {
         };
 
         let others = self.situation.members().filter(|(other, host, _)| *other != number && is_listening(host));
-        let new = others.filter(|(_, host, _)| is_new(host) || is_new(&self.situation.hosts[number]));
+        let needs = |new: &Host, other: &Host| is_new(new) && !self.situation.is_replica(other);
+        let own = &self.situation.hosts[number];
+        let new = others.filter(|(_, host, _)| needs(host, own) || needs(own, host));
         new.map(|(.., wanted)| wanted.peer_url.clone()).collect()
     }
 }
@@ -329,6 +347,7 @@ fn read_folders(admin: &Admin, folders: &[MemberFolder], decisions: &Decisions) 
         token,
         replaced: Replaced::read(admin)?,
         ledger: admin.ledger()?,
+        roles: admin.roles()?,
         replaced_authorities: admin.replaced_authorities(),
         has_rotated: admin.has_rotated(),
         decisions: decisions.clone(),

@@ -1,5 +1,6 @@
 //! Which members count for the quorum, according to a survey.
 
+use proto::etcdserverpb::Member;
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{MemberSurvey, Observation};
 
@@ -14,9 +15,27 @@ pub struct Health {
     pub summary: String,
 }
 
+/// A member as the cluster lists it.
+pub fn listed(member: &MemberSurvey) -> Member {
+    Member {
+        id: member.id,
+        name: member.name.clone(),
+        peer_urls: member.peer_urls.clone(),
+        client_urls: member.client_urls.clone(),
+        is_learner: member.is_learner,
+    }
+}
+
+/// Whether a member says that it leads.
+pub fn leads(member: &MemberSurvey) -> bool {
+    member.observation.as_ref().is_some_and(|it| it.is_leader)
+}
+
 impl Health {
     /// `given` names the members that have not started.
     pub fn new(mut members: Vec<MemberSurvey>, given: &inspect::Given) -> Health {
+        // The survey may be from a program that knows no replicas.
+        members.iter_mut().for_each(|member| member.is_replica = listed(member).is_replica());
         let summary = inspect::diagnose_with(&mut members, &[], given).summary;
         Health { members, summary }
     }
@@ -62,6 +81,12 @@ impl Health {
     /// Slow members count here, because a cluster with them is not lost.
     pub fn has_quorum(&self) -> bool {
         self.members.iter().filter(|member| !member.is_learner && self.takes_part(member)).count() > self.voters() / 2
+    }
+
+    /// Whether enough voters answer for a quorum, and have none yet.
+    pub fn is_electing(&self) -> bool {
+        let answering = self.members.iter().filter(|member| !member.is_learner && member.observation.is_some());
+        !self.has_quorum() && answering.count() > self.voters() / 2
     }
 
     /// Whether a cluster of this size has no quorum without any one of its voters.

@@ -44,7 +44,7 @@ const ERROR_BYTES_MAX: u64 = 4096;
 pub struct Link {
     /// For messages.
     host: String,
-    input: Box<dyn BufRead>,
+    input: Box<dyn BufRead + Send>,
     /// A request holds the lock until all its content is sent, so no heartbeat gets into that.
     output: Arc<Mutex<Box<dyn Write + Send>>>,
     /// The process of `ssh`, and the file with its errors.

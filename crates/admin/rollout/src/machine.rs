@@ -108,7 +108,8 @@ impl Machine {
                 Some(name) => Unit::named(name).map(|unit| unit.status()),
                 None => facts::unit_status(self.location.as_deref()),
             }),
-            Request::Survey => json(survey::ask(self.member()?)),
+            Request::Survey => json(survey::ask(self.member()?, &[])),
+            Request::SurveyWithout(urls) => json(survey::ask(self.member()?, &urls)),
             Request::Relay { is_first, bytes } => json(self.relay(is_first, &bytes)),
             Request::Discover => {
                 let (process, config) = in_time("reading its processes", discover::find)?.unzip();

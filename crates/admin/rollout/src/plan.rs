@@ -5,6 +5,7 @@ mod guards;
 mod order;
 mod outcome;
 mod replacement;
+mod roles;
 mod switch;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use crate::situation::{Host, Situation};
 pub(crate) use change::{Change, Switch, conflicts};
 pub(crate) use guards::outdated;
 pub use outcome::Plan;
+pub(crate) use outcome::RoleChange;
 
 impl Plan {
     pub(crate) fn new(situation: &Situation) -> Plan {
@@ -51,7 +53,10 @@ impl Plan {
             plan.restrict(situation, &mut changes);
         }
         match situation.quorum() {
-            Some(health) => plan.order(situation, health, changes),
+            Some(health) => {
+                plan.order(situation, health, changes);
+                roles::add(situation, health, &mut plan);
+            }
             None => plan.bring_up(situation, changes),
         }
         plan.steps = text::steps(situation, &plan);

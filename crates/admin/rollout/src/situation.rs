@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use provision::{Replaced, Values};
+use provision::{MemberRole, Replaced, Roles, Values};
 use syntax::Version;
 use tls::{Holder, Ledger};
 
@@ -44,6 +44,7 @@ pub struct Situation {
     pub health: Option<Health>,
     pub replaced: Option<Replaced>,
     pub ledger: Ledger,
+    pub roles: Roles,
     /// The ids of the authorities that rotations have replaced.
     pub replaced_authorities: Vec<String>,
     pub decisions: Decisions,
@@ -183,6 +184,11 @@ impl Host {
 }
 
 impl Wanted {
+    /// Whether its member sets its data aside, and joins again, when it has got a new id.
+    pub fn rejoins(&self) -> bool {
+        crate::files::settings(&self.files).is_some_and(|it| it.get("auto-rejoin") == Some("true"))
+    }
+
     /// Whether its member gets a vote by itself if it is a learner. A run waits for that.
     pub fn is_promoted(&self) -> bool {
         crate::files::settings(&self.files).is_some_and(|it| it.get("auto-promote-learners") == Some("true"))
@@ -255,6 +261,39 @@ impl Situation {
         self.decisions.returns || self.hosts.iter().any(Host::is_pending)
     }
 
+    /// Whether the operator has chosen that role for the host.
+    pub fn wants_replica(&self, host: &Host) -> bool {
+        self.roles.get(&host.name) == Some(&MemberRole::Replica)
+    }
+
+    /// Whether the host's member is a replica now. The chosen role counts unless the cluster lists it.
+    pub fn is_replica(&self, host: &Host) -> bool {
+        // The data of a restore has the members that it was written for.
+        if host.wanted().is_some_and(|wanted| wanted.data_bytes.is_some()) && self.health.is_none() {
+            return false;
+        }
+
+        let member = self.health.as_ref().and_then(|health| health.at(&host.wanted()?.peer_url));
+        member.map_or_else(|| self.wants_replica(host), |member| member.is_replica)
+    }
+
+    /// The hosts of the members that are no replicas.
+    pub fn voters(&self) -> impl Iterator<Item = (usize, &Host, &Wanted)> {
+        self.members().filter(|(_, host, _)| !self.is_replica(host))
+    }
+
+    /// Whether the cluster has a replica, or is to get one.
+    pub fn has_replicas(&self) -> bool {
+        self.health.iter().flat_map(|health| &health.members).any(|member| member.is_replica)
+            || self.members().any(|(_, host, _)| self.wants_replica(host))
+    }
+
+    /// Whether the operator has confirmed that a host is off, for this command or for the recovery.
+    pub fn is_lost(&self, host: &Host) -> bool {
+        let recovery = self.replaced.as_ref().and_then(|replaced| replaced.recovery.as_ref());
+        host.is_in(&self.decisions.lost) || recovery.is_some_and(|recovery| recovery.lost.contains(&host.address))
+    }
+
     /// The survey, if it shows a quorum.
     pub fn quorum(&self) -> Option<&Health> {
         self.health.as_ref().filter(|health| health.has_quorum())
@@ -275,6 +314,9 @@ impl Situation {
 
     /// Whether the folders are to begin their cluster now.
     pub fn is_first_start(&self) -> bool {
-        !self.has_begun() && self.members().all(|(.., wanted)| wanted.is_new || wanted.data_bytes.is_some())
+        let can_begin = |wanted: &Wanted| wanted.is_new || wanted.data_bytes.is_some();
+        !self.has_begun()
+            && self.members().any(|(.., wanted)| can_begin(wanted))
+            && self.members().all(|(_, host, wanted)| can_begin(wanted) || self.wants_replica(host))
     }
 }

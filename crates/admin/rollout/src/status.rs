@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use proto::quoratepb::MemberSurvey;
+use proto::quoratepb::{MemberSurvey, ReplicaLag};
 use provision::ClientFolder;
 
 use crate::error::Result;
@@ -38,6 +38,8 @@ pub struct HostStatus {
     pub address: String,
     /// Such as `leader`, `stopped` or `unreachable`.
     pub state: String,
+    /// What it lacks, if it is a replica and the leader has answered.
+    pub lag: Option<ReplicaLag>,
     /// The version and the commit of the installed program.
     pub build: Option<String>,
     /// When the first certificate ends that its member does not renew, in seconds since 1970.
@@ -132,6 +134,7 @@ fn host_status(situation: &Situation, host: &Host, wanted: &Wanted) -> HostStatu
         name: host.name.clone(),
         address: host.address.clone(),
         state: state(situation, host, member.filter(|member| member.observation.is_some())),
+        lag: member.and_then(|member| member.replica_lag),
         build: match situation.former_release(host) {
             Some(release) if runs_etcd => Some(format!("etcd {release}")),
             _ => host.facts().and_then(|facts| facts.program.as_ref()).map(|program| program.build()),

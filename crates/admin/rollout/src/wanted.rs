@@ -9,6 +9,7 @@ use tls::Issuer;
 
 use crate::error::{Error, Result, failed};
 use crate::files::{self, Files, SETTINGS, UNIT, UNIT_TEXT, VARIABLES};
+use crate::health::Health;
 use crate::plan::conflicts;
 use crate::situation::{Host, Situation, Wanted};
 
@@ -109,7 +110,7 @@ fn complete(
     }
 
     if let Some(health) = situation.quorum() {
-        settings = provision::joining(settings, &initial_cluster(situation, &health.members))?;
+        settings = provision::joining(settings, &initial_cluster(situation, host, health))?;
     } else if situation.has_begun() {
         settings = settings.set("initial-cluster-state", Some("existing"))?;
     }
@@ -128,9 +129,13 @@ fn default_unit(host: &Host) -> Option<String> {
     (!has_package).then(|| UNIT_TEXT.replace("/usr/bin/etcd", &found.facts.program_path.to_string_lossy()))
 }
 
-/// A member has no name until it has started, so that of its folder counts.
-fn initial_cluster(situation: &Situation, members: &[MemberSurvey]) -> String {
-    let entries = members.iter().flat_map(|member| {
+/// A member has no name until it has started, so that of its folder counts. The list of a replica that is still to be
+/// added has that too.
+fn initial_cluster(situation: &Situation, host: &Host, health: &Health) -> String {
+    let added = host.wanted().filter(|wanted| situation.wants_replica(host) && health.at(&wanted.peer_url).is_none());
+    let added = added.map(|wanted| MemberSurvey { peer_urls: vec![wanted.peer_url.clone()], ..Default::default() });
+
+    let entries = health.members.iter().chain(&added).flat_map(|member| {
         let own = situation.members().find(|(.., wanted)| member.peer_urls.contains(&wanted.peer_url));
         let name = own.and_then(|(.., wanted)| files::settings(&wanted.saved)?.get("name").map(str::to_owned));
         let name = name.unwrap_or_else(|| member.name.clone());

@@ -37,6 +37,8 @@ pub enum Request {
     UnitStatus,
     /// The members as the installed one sees them: an encoded `SurveyResponse`.
     Survey,
+    /// The same, without asking the members at these peer URLs. Only a program that knows replicas has this request.
+    SurveyWithout(Vec<String>),
     /// `(String, bool)`: sends bytes to the member's client port, over a new connection if `is_first`. Returns what has
     /// arrived since, and whether the connection is still open. Both directions are in base64.
     Relay { is_first: bool, bytes: String },
@@ -221,6 +223,8 @@ pub struct Program {
 pub struct Offer {
     pub program: Program,
     pub is_package: bool,
+    #[serde(default)]
+    pub knows_replicas: bool,
 }
 
 /// The member's folder on a host.

@@ -57,6 +57,12 @@ pub fn is_mismatch(error: &(dyn Error + 'static)) -> bool {
     }
 }
 
+/// Whether a handshake has failed with [`Refusal::Replaced`].
+pub fn is_replaced(error: &io::Error) -> bool {
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    matches!(inner, Some(HandshakeError::Refused(Refusal::Replaced)))
+}
+
 /// Which certificate has made a connection fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateProblem {

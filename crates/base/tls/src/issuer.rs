@@ -5,11 +5,13 @@
 //! links, so it is accepted by those who trust either authority.
 
 mod hosts;
+mod notice;
 mod parameters;
 mod rotation;
 mod signing;
 
 pub use hosts::{HostIssuer, LOOPBACK, host_name, is_below};
+pub(crate) use notice::has_notice;
 pub(crate) use parameters::{authority_parameters, leaf_parameters};
 pub use rotation::{authority_ids, issue_time, only_certificates};
 

@@ -36,7 +36,7 @@ pub mod verify;
 
 pub use authority::Authority;
 pub use client::{Client, ClientSettings};
-pub use error::{CertificateProblem, HandshakeError, Rejected, is_mismatch};
+pub use error::{CertificateProblem, HandshakeError, Rejected, is_mismatch, is_replaced};
 pub use handshakes::Handshakes;
 pub use hello::{DIAGNOSIS, offers_only_http2};
 pub use holder::{Holder, HolderKind, Remote};

@@ -3,6 +3,7 @@
 use crate::files::{self, CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
 use crate::holder::Remote;
 use crate::identity::Expiry;
+use crate::issuer::has_notice;
 use crate::pem;
 use crate::presented::Presented;
 use crate::protocol::Version;
@@ -260,6 +261,10 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, Error> {
         if let Some(trusted) = &self.trusted {
             let path = trusted.check(leaf, intermediates, Usage::Server, now);
+            if path.is_err() && trusted.file().is_some_and(|file| has_notice(intermediates, &file.roots)) {
+                return Err(self.reject(Refusal::Replaced));
+            }
+
             let checked = path.and_then(|path| self.check_holder(&path)).and_then(|()| match &self.name {
                 Some(name) => verify::host(leaf, name),
                 None => verify::host(leaf, &dialled.to_str()),

@@ -22,12 +22,12 @@ use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::spec::CommandSpec;
 use cmdline::text::names;
-use provision::{Access, Admin, Application, Changes, Checks, Choices, Existing, Host, Step};
+use provision::{Access, Admin, Application, Changes, Checks, Choices, Existing, Host, MemberRole, Step};
 
 use self::flags::{
     ADD_NAME, ADMIN, ARCHIVE, AUTHORITY, CA_KEY, COPY_CREDENTIALS, FINISH, FOR_ETCD, FORCE, GATEWAY, KEEP_ROLES,
-    LIFETIME, NEW_IDENTITY, OUTPUT, PLAIN, PREFIX, READ_ONLY, REPLACE, ROOT, SKIP_CLIENTS, UNENCRYPTED, admin_path,
-    new_directory, non_empty, output,
+    LIFETIME, NEW_IDENTITY, OUTPUT, PLAIN, PREFIX, READ_ONLY, REPLACE, REPLICA, ROOT, SKIP_CLIENTS, UNENCRYPTED,
+    admin_path, new_directory, non_empty, output,
 };
 use self::report::{failure, warn};
 use crate::args::paths;
@@ -66,9 +66,9 @@ Examples:
 };
 const ADD_MEMBER: CommandSpec = CommandSpec {
     long: "Adds a learner to the running cluster, and writes its folder. The leader promotes it when it has \
-           caught up.\n",
+           caught up. A replica gets no vote, and serves clients.\n",
     ..CommandSpec::new("add-member <name>=<host>[:port] [options]", "Adds a host to the cluster")
-        .flags(&[ADMIN, OUTPUT])
+        .flags(&[ADMIN, OUTPUT, REPLICA])
 };
 const ADD_CLIENT: CommandSpec = CommandSpec {
     long: "\
@@ -214,8 +214,9 @@ async fn add_member(matches: &ArgMatches) -> Result<()> {
     let [text] = names(matches, "give one new member, such as m4=10.0.0.4")?;
     let host = Host::parse(&text).map_err(failure)?;
     let admin = admin(matches)?;
-    let added = provision::add_member(&admin, &host, output(matches)?, &warn).await.map_err(failure)?;
-    report::added_member(&admin, &host, &added)
+    let role = if REPLICA.is_on(matches) { MemberRole::Replica } else { MemberRole::Voter };
+    let added = provision::add_member(&admin, &host, role, output(matches)?, &warn).await.map_err(failure)?;
+    report::added_member(&admin, &host, role, &added)
 }
 
 async fn add_client(matches: &ArgMatches) -> Result<()> {

@@ -32,6 +32,8 @@ pub const LINEAGE: &str = "member/lineage";
 pub const ROLLED_BACK: &str = "member/rolled-back";
 /// The marker of a member that has exited because of its removal, until a quorum accepts it again.
 pub const REMOVED: &str = "member/removed";
+/// The marker of a member that has met the restored cluster which replaces its own.
+pub const REPLACED: &str = "member/replaced";
 /// The marker of a member whose last start had `--force-new-cluster`.
 pub const FORCED: &str = "member/forced";
 /// The marker of data from `etcdutl cluster restore` that has not been started.

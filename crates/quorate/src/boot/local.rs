@@ -64,7 +64,23 @@ pub fn check_directory(config: &Config) -> Result<(), StartError> {
     let remedy = || config.data_dir.read_dir().err().map(|error| advice(config, &error)).unwrap_or_default();
     config.check_data_dir().map_err(|error| inaccessible(config, error.to_string() + &remedy(), error.source))?;
     refuse_missing_mount(config)?;
-    refuse_foreign_directory(config)
+    refuse_foreign_directory(config)?;
+    refuse_replaced(config)
+}
+
+/// With its former peers, such a member would accept writes that the new cluster never sees.
+fn refuse_replaced(config: &Config) -> Result<(), StartError> {
+    let marker = config.data_dir.join(dirs::REPLACED);
+    if !marker.exists() {
+        return Ok(());
+    }
+
+    let message = format!(
+        "a restored cluster has replaced that of this member. `etcdutl cluster add-member` adds this host to the new \
+         one. To continue the old one instead, stop all members of the new one, and delete {}",
+        marker.display()
+    );
+    Err(StartError::Replaced { message })
 }
 
 /// Refuses an empty directory whose volume is not mounted. The member would count as lost, and its peers would stop

@@ -208,6 +208,7 @@ async fn run_member(
             let replaced = boot::check_replaced(surveyor, &disk, &handle).await;
             fail(replaced.map_or_else(Failure::FirstStart, |()| Failure::Removed)).await
         }
+        () = tasks::replaced(disk.clone(), running.replaced.clone()) => fail(Failure::Replaced).await,
         error = earlier_run_detected(config, &mut has_run, is_first_start) => fail(Failure::FirstStart(error)).await,
         error = boot::until_listed_elsewhere(surveyor, &handle), if is_first_start => {
             fail(Failure::FirstStart(error)).await

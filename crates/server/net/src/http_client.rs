@@ -32,6 +32,8 @@ pub enum RequestError {
         reason: String,
         /// See [`tls::is_mismatch`].
         is_tls_mismatch: bool,
+        /// See [`tls::is_replaced`].
+        is_replaced: bool,
     },
     /// The connection was lost, or the response is invalid.
     #[error("request to {url} failed: {reason}")]
@@ -48,7 +50,12 @@ pub enum RequestError {
 impl RequestError {
     /// No connection was established.
     pub fn unreachable(url: &str, reason: impl ToString) -> Self {
-        RequestError::Unreachable { url: url.to_owned(), reason: reason.to_string(), is_tls_mismatch: false }
+        RequestError::Unreachable {
+            url: url.to_owned(),
+            reason: reason.to_string(),
+            is_tls_mismatch: false,
+            is_replaced: false,
+        }
     }
 
     /// The request may have been sent.
@@ -64,7 +71,8 @@ impl RequestError {
 
     fn of_dial(url: &str, error: &std::io::Error) -> Self {
         let is_tls_mismatch = tls::is_mismatch(error);
-        RequestError::Unreachable { url: url.to_owned(), reason: error.to_string(), is_tls_mismatch }
+        let is_replaced = tls::is_replaced(error);
+        RequestError::Unreachable { url: url.to_owned(), reason: error.to_string(), is_tls_mismatch, is_replaced }
     }
 
     /// The error's text without the URL.

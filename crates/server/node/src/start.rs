@@ -43,6 +43,8 @@ pub struct Running {
     pub links: tokio::runtime::Handle,
     /// The peers that have reported that this member was removed.
     pub removed: watch::Receiver<std::collections::BTreeSet<MemberId>>,
+    /// A member whose host belongs to the cluster that has replaced this one.
+    pub replaced: watch::Receiver<Option<Member>>,
     /// Set during the first start if the peer at this URL reports that this member has run before.
     pub has_run: watch::Receiver<Option<(String, Member)>>,
     inbox: Arc<Inbox>,
@@ -123,6 +125,7 @@ pub fn start(disk: OsDisk, opened: Opened, options: Options, runtime: &tokio::ru
         has_unconfirmed_restriction,
         links,
         removed: wiring.removed.subscribe(),
+        replaced: wiring.replaced.subscribe(),
         has_run: wiring.has_run.subscribe(),
         inbox: wiring.inbox,
         waiters: wiring.waiters,

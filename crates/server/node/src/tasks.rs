@@ -24,7 +24,7 @@ pub(crate) mod write_window;
 
 pub use cluster::{
     await_missing_quorum, await_promotion, await_version, awaits_promotion, complete_first_start, create_initial_links,
-    follow_roster, forget_removal, publish, removed,
+    follow_roster, forget_removal, publish, removed, replaced,
 };
 pub use cluster_events::record_cluster_events;
 pub use cluster_version::maintain_version;

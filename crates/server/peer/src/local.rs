@@ -47,6 +47,8 @@ pub trait Local: Send + Sync + 'static {
     fn snapshot_sent(&self, id: MemberId, outcome: SnapshotOutcome);
     /// The peer `by` reports that this member was removed.
     fn removed(&self, by: MemberId);
+    /// The process at the URL of member `id` proves that its cluster has replaced this one. Must not block.
+    fn replaced(&self, _id: MemberId) {}
     /// During this member's first start, the peer at `url` reports that it has run before. Its data is lost, so it must
     /// exit.
     fn has_run(&self, url: &str, me: store::roster::Member);

@@ -102,6 +102,10 @@ async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: S
                 transport.local.removed(remote.id);
                 remote.deactivate("dial", &failure);
             }
+            StreamError::Request(RequestError::Unreachable { is_replaced: true, .. }) => {
+                transport.local.replaced(remote.id);
+                remote.deactivate("dial", &failure);
+            }
             _ => remote.deactivate(kind.title(), &failure),
         }
         let due = attempt + transport.timeouts.redial;

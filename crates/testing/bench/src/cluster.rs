@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, RangeResponse, StatusRequest, StatusResponse};
 use proto::methods::path;
+use proto::quoratepb::AddReplicaRequest;
 use testkit::Ports;
 use testkit::certificates::client_tls;
 
-use crate::delay::Relays;
+use crate::delay::{Relays, Route};
 use crate::load::{self, endpoint::Endpoint};
 use crate::request::revision_request;
 use crate::security::Security;
@@ -130,19 +131,44 @@ impl Cluster {
 
     /// Adds a learner to a cluster without TLS and starts it, without waiting for it. Returns its member id.
     pub fn add_learner(&mut self, program: &Path, extra: &[String]) -> Result<u64> {
+        let planned = self.plan_addition(program, extra)?;
+        let request = MemberAddRequest { peer_urls: vec![planned.peer_url()], is_learner: true };
+        let added: MemberAddResponse = load::call(self.endpoint(0), path::MEMBER_ADD, &request)?;
+
+        self.spawn(Endpoint::new(planned.endpoint(), None), planned)?;
+        Ok(added.member.context("a reply without the added member")?.id)
+    }
+
+    /// Adds a replica to a cluster with relays, and waits until it serves. Returns its index.
+    pub fn add_replica(&mut self, program: &Path, route: Route) -> Result<usize> {
+        let mut planned = self.plan_addition(program, &[])?;
+        let request = AddReplicaRequest { peer_urls: vec![planned.peer_url()] };
+        let added: MemberAddResponse = load::call(self.endpoint(0), path::REPLICA_ADD, &request)?;
+        let id = added.member.context("a reply without the added member")?.id;
+
+        let relays = self.relays.as_ref().context("the cluster has no relays")?;
+        let port = self.ports.last().expect("the replica has its own").port(PORTS_PER_MEMBER as u16);
+        relays.add_with(planned.peer_port, port, route)?;
+        relays.add_caller(format!("x-server-from: {id:x}"), route);
+        planned.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
+
+        self.spawn(Endpoint::new(planned.endpoint(), None), planned)?;
+        self.wait_until_ready().map(|()| self.members.len() - 1)
+    }
+
+    /// A further member, with a block of ports of its own.
+    fn plan_addition(&mut self, program: &Path, extra: &[String]) -> Result<testkit::Member> {
         let name = format!("m{}", self.members.len() + 1);
         let (directory, ports) = (self.directory.join(&name), Ports::reserve());
         std::fs::create_dir(&directory).with_context(|| format!("creating {}", directory.display()))?;
         let mut planned = plan(program, 1, &directory, &ports, None, extra).remove(0);
         self.ports.push(ports);
+
         planned.name.clone_from(&name);
         let all = self.members.iter().map(|member| &member.planned).chain([&planned]);
         let pairs = all.map(testkit::Member::pair).collect::<Vec<_>>().join(",");
         planned.flags(&["--name", &name, "--initial-cluster", &pairs, "--initial-cluster-state", "existing"]);
-        let request = MemberAddRequest { peer_urls: vec![planned.peer_url()], is_learner: true };
-        let added: MemberAddResponse = load::call(self.endpoint(0), path::MEMBER_ADD, &request)?;
-        self.spawn(Endpoint::new(planned.endpoint(), None), planned)?;
-        Ok(added.member.context("a reply without the added member")?.id)
+        Ok(planned)
     }
 
     /// Waits for background work to end, so that its CPU time is not attributed to the next load.

@@ -5,7 +5,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,30 +15,54 @@ use tokio::runtime::{Builder, Runtime};
 const CHUNKS_MAX: usize = 4096;
 const CHUNK_BYTES: usize = 64 << 10;
 
+/// What lies between the ends of a connection.
+#[derive(Clone, Copy, Default)]
+pub struct Route {
+    /// In each direction.
+    pub delay: Duration,
+    /// The time that each byte takes in addition, on a narrow link.
+    pub per_byte: Duration,
+}
+
+/// The routes of distant callers, each with a text that its requests have.
+type Callers = Arc<Mutex<Vec<(String, Route)>>>;
+
 /// Dropping the relays closes their ports. A connection lasts until one of its ends closes it.
 pub struct Relays {
     runtime: Runtime,
     delay: Duration,
+    callers: Callers,
 }
 
 impl Relays {
     pub fn new(delay: Duration) -> io::Result<Self> {
-        Ok(Self { runtime: Builder::new_multi_thread().worker_threads(1).enable_all().build()?, delay })
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        Ok(Self { runtime, delay, callers: Callers::default() })
     }
 
     /// Forwards the connections to one port on loopback to another. Returns the first, which may be given as 0.
     pub fn add(&self, from: u16, to: u16) -> io::Result<u16> {
+        self.add_with(from, to, Route { delay: self.delay, ..Route::default() })
+    }
+
+    /// The same, with a route of its own.
+    pub fn add_with(&self, from: u16, to: u16, route: Route) -> io::Result<u16> {
         let listener = self.runtime.block_on(tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, from)))?;
         let port = listener.local_addr()?.port();
-        let delay = self.delay;
+        let callers = self.callers.clone();
 
         self.runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 // The connection is closed if the member does not listen yet.
-                let _ = client.into_std().and_then(|client| relay(client, to, delay));
+                let _ = client.into_std().and_then(|client| relay(client, to, route, callers.clone()));
             }
         });
         Ok(port)
+    }
+
+    /// Gives another route to the connections whose first bytes have this text. On loopback, no address tells who calls.
+    pub fn add_caller(&self, text: String, route: Route) {
+        self.callers.lock().expect("no holder panics").push((text, route));
     }
 
     /// The times that single bytes take through a relay and back.
@@ -59,24 +83,34 @@ impl Relays {
     }
 }
 
-fn relay(client: TcpStream, port: u16, delay: Duration) -> io::Result<()> {
+fn relay(client: TcpStream, port: u16, route: Route, callers: Callers) -> io::Result<()> {
     let server = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     client.set_nonblocking(false)?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
 
-    copy(client.try_clone()?, server.try_clone()?, delay);
-    copy(server, client, delay);
+    thread::spawn(move || -> io::Result<()> {
+        let mut first = vec![0u8; CHUNK_BYTES];
+        let length = client.peek(&mut first)?;
+        let first = String::from_utf8_lossy(&first[..length]);
+        let callers = callers.lock().expect("no holder panics");
+        let route = callers.iter().find(|(text, _)| first.contains(text)).map_or(route, |(_, route)| *route);
+
+        copy(client.try_clone()?, server.try_clone()?, route);
+        copy(server, client, route);
+        Ok(())
+    });
     Ok(())
 }
 
 /// Starts the threads of one direction.
-fn copy(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
+fn copy(mut from: TcpStream, mut to: TcpStream, Route { delay, per_byte }: Route) {
     let (queue, queued) = mpsc::sync_channel::<(Instant, Vec<u8>)>(CHUNKS_MAX);
 
     thread::spawn(move || {
         let mut buffer = vec![0u8; CHUNK_BYTES];
         while let Ok(length @ 1..) = from.read(&mut buffer) {
+            thread::sleep(per_byte * length as u32);
             if queue.send((Instant::now() + delay, buffer[..length].to_vec())).is_err() {
                 break;
             }

@@ -46,6 +46,7 @@ mod pages;
 mod paired;
 mod plan;
 mod proxy;
+mod replicas;
 mod report;
 mod request;
 mod restart;
@@ -84,6 +85,7 @@ fn main() -> ExitCode {
         Some(("dump", matches)) => run_dump(matches),
         Some(("kubernetes", matches)) => run_kubernetes(matches),
         Some(("apiserver", matches)) => run_apiserver(matches),
+        Some(("replicas", matches)) => run_replicas(matches),
         Some(("zones", matches)) => run_zones(matches),
         _ => unreachable!("clap requires a subcommand"),
     };
@@ -173,7 +175,7 @@ fn command() -> Command {
         .subcommand(
             Command::new("compare")
                 .about("Starts clusters of Quorate and of etcd alternately and compares them")
-                .after_help("`cargo x bench` supplies the programs. Its other suites are `apiserver`, `clients`, `kubernetes` and `zones`.")
+                .after_help("`cargo x bench` supplies the programs. Its other suites are `apiserver`, `clients`, `kubernetes`, `replicas` and `zones`.")
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("real", "PATH", "The original etcd program")))
                 .arg(file("real-v2", "An etcd program with API version 2, for the load v2"))
@@ -237,6 +239,14 @@ fn command() -> Command {
                 .arg(count("objects", "100000", "ConfigMaps with which the API server starts"))
                 .arg(write.clone().requires("real").conflicts_with_all(["ours-only", "with", "objects"]))
                 .arg(seconds.clone().default_value("10")),
+        )
+        .subcommand(
+            Command::new("replicas")
+                .about("Measures what replicas cost the voters, and what their watchers cost beside etcd's gRPC proxy")
+                .arg(path(option("ours", "PATH", "Quorate's etcd program")))
+                .arg(file("real", "The original etcd program").required_unless_present("ours-only"))
+                .args([ours_only.clone(), dir.clone(), seconds.clone(), write.clone().conflicts_with("ours-only")])
+                .arg(count("rounds", "3", "How many times each program is measured")),
         )
         .subcommand(
             Command::new("zones")
@@ -457,6 +467,17 @@ fn run_apiserver(matches: &ArgMatches) -> Result<bool> {
         measured: Duration::from_secs(number(matches, "seconds") as u64),
         objects: number(matches, "objects"),
         extra: many(matches, "with"),
+        directory: directory(matches)?,
+        writes_pages: matches.get_flag("write"),
+    })
+}
+
+fn run_replicas(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    replicas::run(&replicas::Settings {
+        programs: programs(matches),
+        rounds: number(matches, "rounds"),
+        measured: Duration::from_secs(number(matches, "seconds") as u64),
         directory: directory(matches)?,
         writes_pages: matches.get_flag("write"),
     })

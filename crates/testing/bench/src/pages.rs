@@ -16,6 +16,7 @@ pub const KUBERNETES: &str = "docs/reference/kubernetes-scale.md";
 /// The markers after which the tables of each suite begin, and the one that ends them.
 pub const API_SERVER: &str = "<!-- written by bench apiserver -->";
 pub const CLIENTS: &str = "<!-- written by bench clients -->";
+pub const REPLICAS: &str = "<!-- written by bench replicas -->";
 pub const ZONES: &str = "<!-- written by bench zones -->";
 const COMPARE: &str = "<!-- written by bench compare -->";
 const END: &str = "<!-- end of bench -->";
@@ -72,8 +73,9 @@ mod tests {
 
     #[test]
     fn the_markers_and_the_named_loads_exist() {
-        let pages = [README, KUBERNETES, README, PERFORMANCE, PERFORMANCE, README, PERFORMANCE];
-        for (page, marker) in pages.into_iter().zip([API_SERVER, API_SERVER, CLIENTS, CLIENTS, COMPARE, ZONES, ZONES]) {
+        let pages = [README, KUBERNETES, README, PERFORMANCE, PERFORMANCE, README, PERFORMANCE, PERFORMANCE];
+        let markers = [API_SERVER, API_SERVER, CLIENTS, CLIENTS, COMPARE, ZONES, ZONES, REPLICAS];
+        for (page, marker) in pages.into_iter().zip(markers) {
             let text = fs::read_to_string(testkit::project_root().join(page)).unwrap();
             assert!(replace(&text, marker, "").is_some(), "{page} lacks {marker}");
         }

@@ -60,6 +60,11 @@ pub fn wait_for(pid: u32, timeout: Duration) -> Option<ExitStatus> {
     ended(pid)
 }
 
+/// Stops a process without ending it, so that its connections stay open.
+pub fn pause(pid: u32) {
+    started().children.get(&pid).into_iter().for_each(Process::pause);
+}
+
 /// Kills one process and waits for it.
 pub fn end(pid: u32) {
     let child = started().children.remove(&pid);

@@ -1,4 +1,4 @@
-//! Short runs of the benchmarks that need Kubernetes, with Quorate and the real etcd. They check the benchmark, not the speed.
+//! Short runs of the benchmarks that need further programs, with Quorate and the real etcd. They check the benchmark, not the speed.
 
 use std::process::Command;
 
@@ -42,6 +42,21 @@ fn the_api_server_runs_on_both_programs() {
     assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
 
     assert_eq!(report.lines().filter(|row| figures(row) == 3).count(), 12, "{report}");
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "the data is removed");
+}
+
+#[test]
+fn replicas_are_measured_beside_the_proxy_of_etcd() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut bench = Command::new(env!("CARGO_BIN_EXE_bench"));
+    bench.args(["replicas", "--rounds=1", "--seconds=1", "--dir"]).arg(directory.path());
+    bench.arg("--ours").arg(testkit::our_program()).arg("--real").arg(testkit::etcd_3_7("etcd"));
+
+    let output = bench.output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+
+    assert_eq!(report.lines().filter(|row| figures(row) == 2).count(), 3 + 4, "{report}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "the data is removed");
 }
 

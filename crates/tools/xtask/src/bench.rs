@@ -9,7 +9,9 @@ use std::process::Command;
 /// Benchmarks Quorate and the real etcd under the same load.
 pub fn run(arguments: &[String]) -> Result<()> {
     let (suite, rest) = match arguments.split_first() {
-        Some((first, rest)) if ["apiserver", "clients", "kubernetes", "zones"].contains(&first.as_str()) => {
+        Some((first, rest))
+            if ["apiserver", "clients", "kubernetes", "replicas", "zones"].contains(&first.as_str()) =>
+        {
             (first.as_str(), rest)
         }
         _ => ("compare", arguments),

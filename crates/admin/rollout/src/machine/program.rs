@@ -39,7 +39,7 @@ impl Offered {
         let program =
             Some(examine(&own_path(), &mut Command::new(own_path()))?).filter(|program| program.digest == digest);
         Ok(program.map(|program| Offered {
-            offer: Offer { program, is_package: false },
+            offer: Offer { program, is_package: false, knows_replicas: true },
             path: own_path(),
             _directory: None,
         }))
@@ -58,7 +58,9 @@ impl Offered {
         let is_package = run(Command::new("dpkg-deb").arg("--extract").arg(&path).arg(directory.path())).is_ok();
         let server = if is_package { directory.path().join("usr/bin/etcd") } else { path.clone() };
         let program = examine(&server, &mut Command::new(&server))?;
-        Ok(Offered { offer: Offer { program, is_package }, path, _directory: Some(directory) })
+        let help = run(Command::new(&server).arg0("etcdctl").args(["member", "add", "--help"]));
+        let knows_replicas = help.is_ok_and(|help| help.contains("--replica"));
+        Ok(Offered { offer: Offer { program, is_package, knows_replicas }, path, _directory: Some(directory) })
     }
 
     /// Installs the package, or else puts the program at `target`.

@@ -18,19 +18,19 @@ use crate::error::{Error, Result, failed};
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// See [`Request::Survey`](crate::wire::Request::Survey).
-pub fn ask(location: &Path) -> Result<Vec<u8>> {
+pub fn ask(location: &Path, skipped: &[String]) -> Result<Vec<u8>> {
     let config =
         facts::installed_config(location).ok_or_else(|| Error::Failed("its settings are invalid".to_owned()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(failed("start", Path::new("a runtime")))?;
 
-    let members = runtime.block_on(members(&config));
+    let members = runtime.block_on(members(&config, skipped));
     // A lookup of a name may still be running.
     runtime.shutdown_background();
     Ok(SurveyResponse { members: members?, ..SurveyResponse::default() }.encode_to_vec())
 }
 
-async fn members(config: &Config) -> Result<Vec<MemberSurvey>> {
+async fn members(config: &Config, skipped: &[String]) -> Result<Vec<MemberSurvey>> {
     let dialer = &dialer(config);
     let fetch = |url: String| Box::pin(async move { peer::fetch_cluster(dialer, &url, TIMEOUT).await });
     let own = config.initial_advertise_peer_urls.first().map(ToString::to_string).unwrap_or_default();
@@ -43,6 +43,10 @@ async fn members(config: &Config) -> Result<Vec<MemberSurvey>> {
 
     let observe = async |mut member: MemberSurvey| {
         let url = member.peer_urls.first().cloned().unwrap_or_default();
+        if skipped.contains(&url) {
+            return member;
+        }
+
         match tokio::time::timeout(TIMEOUT, peer::fetch_observation(dialer, &url, cluster.id)).await {
             Ok(Ok(observation)) if observation.id == member.id => member.observation = Some(observation),
             Ok(Ok(_)) => member.error = "another member has its peer URL".to_owned(),

@@ -80,6 +80,8 @@ fn program(situation: &Situation, found: &Found) -> Option<String> {
         "cannot run the offered program as Quorate's server. Give --program the file etcd from the tarball, or the \
          package"
             .to_owned()
+    } else if !offer.knows_replicas && situation.has_replicas() {
+        "is offered a build without replicas, which would give them votes. Remove all replicas first".to_owned()
     } else if facts.program.as_ref().is_some_and(|program| program.version.is_none()) {
         format!("has a program in {path} that is not Quorate. See \"Switch from etcd\" in the manual")
     } else if facts.is_packaged && is_given && !offer.is_package {

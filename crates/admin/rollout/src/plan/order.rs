@@ -3,8 +3,8 @@
 use inspect::words::list;
 
 use super::change::Change;
-use super::outcome::Plan;
-use crate::health::Health;
+use super::outcome::{Plan, RoleChange};
+use crate::health::{Health, leads};
 use crate::situation::{Host, Situation, Unlinked, Wanted};
 use crate::wire::Installed;
 
@@ -23,9 +23,11 @@ impl Plan {
 
     pub(super) fn add_unlinked(&mut self, situation: &Situation, host: &Host, unlinked: &Unlinked) {
         let title = host.title();
+        let is_needed = !situation.is_replica(host);
         match unlinked {
+            Unlinked::Unusable(reason) if !is_needed => self.gaps.push(format!("{title} cannot be used: {reason}")),
             Unlinked::Unusable(reason) => self.obstacles.push(format!("{title} cannot be used: {reason}")),
-            Unlinked::Unreachable(reason) if situation.is_first_start() => self.obstacles.push(format!(
+            Unlinked::Unreachable(reason) if is_needed && situation.is_first_start() => self.obstacles.push(format!(
                 "{title} cannot be reached, and a cluster begins only with all its members ({reason}). --ssh gives \
                  another user or destination"
             )),
@@ -48,6 +50,11 @@ impl Plan {
         for change in changes {
             let host = &situation.hosts[change.host];
             let Some(member) = health.at(&change.peer_url) else {
+                if situation.wants_replica(host) {
+                    self.roles.push(RoleChange::Add(Change { needs_start: true, is_running: false, ..change }));
+                    continue;
+                }
+
                 self.gaps.push(format!(
                     "{} is no member of the cluster, so its host is left alone. Run `etcdutl cluster remove-member \
                      {}`, and add-member if it is to return",
@@ -68,7 +75,8 @@ impl Plan {
                 restarts.push((change, member));
             } else if change.needs_start || (!is_up && change.is_unfinished) {
                 returning += usize::from(!member.is_learner);
-                promoted += usize::from(member.is_learner && host.wanted().is_some_and(Wanted::is_promoted));
+                let awaits_vote = member.is_learner && !member.is_replica;
+                promoted += usize::from(awaits_vote && host.wanted().is_some_and(Wanted::is_promoted));
                 self.in_turn.push(Change { needs_start: true, ..change });
             } else {
                 self.gaps.extend((!is_up).then(|| {
@@ -78,7 +86,7 @@ impl Plan {
             }
         }
 
-        restarts.sort_by_key(|(_, member)| member.observation.as_ref().is_some_and(|it| it.is_leader));
+        restarts.sort_by_key(|(_, member)| leads(member));
         let has_margin = health.voters_up() + returning + promoted > (health.voters() + promoted) / 2 + 1;
         for (change, member) in restarts {
             if has_margin || health.may_restart(member) {
@@ -88,6 +96,7 @@ impl Plan {
                 self.deferred.push(change);
             }
         }
+        self.in_turn.sort_by_key(|change| situation.is_replica(&situation.hosts[change.host]));
         self.explain(situation, health);
     }
 
@@ -121,8 +130,18 @@ impl Plan {
     }
 
     /// Starts a cluster that has no quorum, if its members can form one.
-    pub(super) fn bring_up(&mut self, situation: &Situation, changes: Vec<Change>) {
-        let members = || situation.members().map(|(_, host, _)| host);
+    pub(super) fn bring_up(&mut self, situation: &Situation, mut changes: Vec<Change>) {
+        for change in changes.extract_if(.., |change| situation.is_replica(&situation.hosts[change.host])) {
+            if situation.is_first_start() {
+                self.roles.push(RoleChange::Add(change));
+            } else if change.needs_start {
+                self.in_turn.push(change);
+            } else {
+                self.updates.extend(change.has_work().then_some(change));
+            }
+        }
+
+        let members = || situation.voters().map(|(_, host, _)| host);
         let voters = situation.health.as_ref().map_or(members().count(), Health::voters);
         let has_data = |host: &&Host| situation.own(host).is_some_and(Installed::has_data);
         let names: Vec<&str> = members().filter(has_data).map(|host| host.name.as_str()).collect();
@@ -146,6 +165,7 @@ impl Plan {
             // That host is an obstacle already, and its member may be serving.
         } else if !situation.is_first_start() && !situation.is_local && names.len() <= voters / 2 {
             let found = if names.is_empty() { "no host".to_owned() } else { format!("only {}", list(&names)) };
+            let found = if situation.has_replicas() { format!("{found}, apart from replicas") } else { found };
             self.obstacles.push(format!(
                 "the cluster has no quorum, and its data is found on {found}. Bring the other hosts back, or run \
                  `etcdutl cluster recover`"

@@ -17,7 +17,7 @@ pub fn add(situation: &Situation, plan: &mut Plan) {
         match (&host.role, &host.found) {
             (Role::Removed(peer_url), _) => removed(situation, number, peer_url, plan),
             (Role::Former, _) if !situation.is_first_start() => {}
-            (Role::Former, Err(Unlinked::Unreachable(_))) if is_lost(situation, host) => {}
+            (Role::Former, Err(Unlinked::Unreachable(_))) if situation.is_lost(host) => {}
             (Role::Former, Err(Unlinked::Unreachable(_))) => unconfirmed.push(host),
             (Role::Former, Err(Unlinked::Unusable(reason))) => {
                 plan.obstacles.push(format!(
@@ -42,11 +42,6 @@ pub fn add(situation: &Situation, plan: &mut Plan) {
     plan.obstacles.extend(left_running(situation, &plan.stops));
 }
 
-fn is_lost(situation: &Situation, host: &Host) -> bool {
-    let recovery = situation.replaced.as_ref().and_then(|replaced| replaced.recovery.as_ref());
-    host.is_in(&situation.decisions.lost) || recovery.is_some_and(|recovery| recovery.lost.contains(&host.address))
-}
-
 /// A removed member exits by itself, but its unit would start it again at the next boot.
 fn removed(situation: &Situation, number: usize, peer_url: &str, plan: &mut Plan) {
     let host = &situation.hosts[number];
@@ -54,7 +49,7 @@ fn removed(situation: &Situation, number: usize, peer_url: &str, plan: &mut Plan
     // The folders of a rehearsal can have revoked a host that is a member here.
     let is_member = situation.health.as_ref().is_some_and(|health| health.at(peer_url).is_some());
 
-    if has_successor || (host.found.is_err() && is_lost(situation, host)) {
+    if has_successor || (host.found.is_err() && situation.is_lost(host)) {
         plan.settled.push(number);
     } else if is_member {
         plan.notes
@@ -116,6 +111,8 @@ fn objection(situation: &Situation, host: &Host, found: &Found) -> Option<String
     let is_original =
         is_source || replaced.is_some_and(|it| it.hosts.iter().any(|former| former.address == host.address));
     let recovery = replaced.and_then(|replaced| replaced.recovery.as_ref()).filter(|_| is_original);
+    // That also holds for a host that returns after the restored cluster has begun.
+    let is_replaced = situation.replaced.as_ref().is_some_and(|it| !it.is_rehearsal && it.token == installed.token);
 
     Some(if installed.token.is_none() {
         format!("has a member in {place} whose etcd.yaml names no cluster. Correct that file")
@@ -137,7 +134,7 @@ fn objection(situation: &Situation, host: &Host, found: &Found) -> Option<String
     } else if recovery.is_some_and(|it| installed.has_data() && !it.survivors.contains_key(&host.address)) {
         "has data that the recovery has not examined, and may have later writes. Run `etcdutl cluster recover` again"
             .to_owned()
-    } else if situation.decisions.replaces_cluster || (is_source && !has_quorum(found)) {
+    } else if situation.decisions.replaces_cluster || (is_replaced && !has_quorum(found)) {
         return None;
     } else if has_quorum(found) {
         format!(

@@ -45,6 +45,9 @@ pub fn plan(situation: &Situation) -> Plan {
     if !situation.decisions.only.is_empty() {
         plan.restrict(situation, &mut changes);
     }
+    if situation.decisions.returns && situation.has_replicas() {
+        plan.obstacles.push("etcd knows no replicas. Remove them first".to_owned());
+    }
     if changes.iter().any(|change| change.switch.is_some()) {
         check_cluster(situation, &changes, &mut plan.obstacles);
     }

@@ -1,5 +1,6 @@
 //! Plans for situations that begin as a healthy cluster which matches its folders. m1 leads.
 
+mod replicas;
 mod switch;
 
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ fn host(number: u64) -> Host {
         ..Wanted::default()
     };
 
-    let offer = Some(Offer { program: program("a"), is_package: false });
+    let offer = Some(Offer { program: program("a"), is_package: false, knows_replicas: true });
     let found = Ok(Found { facts, offer, ..Found::default() });
     Host { name: format!("m{number}"), address: format!("10.0.0.{number}"), role: Role::Member(wanted), found }
 }
@@ -372,7 +373,7 @@ fn settings_that_would_split_the_cluster_or_lose_the_data_are_refused() {
 fn a_program_is_replaced_only_on_request_and_not_by_an_earlier_one() {
     let offering = |change: fn(&mut Facts)| {
         let mut situation = cluster(3);
-        situation.found(2).offer = Some(Offer { program: program("b"), is_package: false });
+        situation.found(2).offer = Some(Offer { program: program("b"), is_package: false, knows_replicas: true });
         situation.decisions.upgrades = true;
         change(&mut situation.found(2).facts);
         situation

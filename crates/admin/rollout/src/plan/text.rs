@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use inspect::words::list;
 
 use super::change::{Change, Switch};
-use super::outcome::Plan;
+use super::outcome::{Plan, RoleChange};
 use crate::files::{self, LEDGER, SETTINGS, VARIABLES};
 use crate::situation::{Host, Presence, Situation};
 use crate::wire::{Former, Program};
@@ -22,13 +22,17 @@ pub fn steps(situation: &Situation, plan: &Plan) -> Vec<String> {
     if plan.together.iter().any(|change| change.switch.is_some()) {
         steps.push("Stop all members".to_owned());
     }
-    for change in plan.changes().filter(|change| change.has_work()) {
-        steps.push(format!("{}: {}", situation.hosts[change.host].title(), change.describe(situation)));
-    }
 
+    let step = |change: &Change| format!("{}: {}", situation.hosts[change.host].title(), change.describe(situation));
+    steps.extend(plan.updates.iter().chain(&plan.together).filter(|change| change.has_work()).map(step));
     if !plan.together.is_empty() && !situation.is_local {
         steps.push("Wait until these members have a quorum".to_owned());
     }
+    steps.extend(plan.in_turn.iter().map(step));
+    steps.extend(
+        plan.roles.iter().map(|it| format!("{}: {}", situation.hosts[it.host()].title(), it.describe(situation))),
+    );
+
     for host in plan.settled.iter().map(|number| &situation.hosts[*number]) {
         steps.push(format!("Move the folder of the removed host {} to admin/removed", host.title()));
     }
@@ -45,6 +49,16 @@ impl Program {
     /// Such as `0.1.0 (72e1f2da)`.
     pub fn build(&self) -> String {
         self.version.as_ref().map_or("not Quorate".to_owned(), |version| format!("{version} ({})", self.commit))
+    }
+}
+
+impl RoleChange {
+    pub fn describe(&self, situation: &Situation) -> String {
+        match self {
+            RoleChange::Add(change) => format!("add it as a replica, {}", change.describe(situation)),
+            RoleChange::Promote(_) => "give it a vote".to_owned(),
+            RoleChange::Demote(_) => "make it a replica, which sets its data aside and fetches it again".to_owned(),
+        }
     }
 }
 

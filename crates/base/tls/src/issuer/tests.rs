@@ -108,3 +108,31 @@ fn a_host_signs_neither_for_a_client_nor_for_another_host_below_a_common_name() 
     assert!(signs("m1.db.test db.test localhost 127.0.0.1 ::1"));
     assert_eq!(["m2.db.test", "other.test", "10.0.0.1", ""].map(signs), [false; 4]);
 }
+
+#[test]
+fn only_the_generated_authority_itself_can_sign_a_notice() {
+    let directory = tempfile::tempdir().unwrap();
+    let holder = Holder::new(HolderKind::Host, "m1", 1).unwrap();
+    let names = BTreeSet::from_iter(["m1.test".to_owned()]);
+    let host = |issuer: &Issuer| issuer.for_host(&holder, &names, &BTreeSet::new(), HostIssuer::Peer, DAY).unwrap();
+    let successor = |old: Issuer| {
+        let mut new = authority(None);
+        new.add_notices(&[old]).unwrap();
+        new
+    };
+    let stops = |new: &Issuer, trusted: &str| {
+        let (pair, subject) = (pair(directory.path(), "a"), Subject { hosts: vec!["m1.test".to_owned()], ..subject() });
+        host(new).issue(&pair, &subject, SystemTime::now()).unwrap();
+        assert!(is_trusted(&pair, &new.root_pem()) && !new.has_predecessor());
+        has_notice(&pair.read().unwrap().0[1..], &Roots::from_pem(trusted.as_bytes()).unwrap())
+    };
+
+    let first = authority(None);
+    let trusted = first.root_pem();
+    assert!(!stops(&successor(host(&first)), &trusted), "a stolen host cannot stop its cluster");
+    assert!(!stops(&successor(authority(None)), &trusted));
+
+    let second = successor(first);
+    assert!(stops(&second, &trusted) && !stops(&second, &second.root_pem()));
+    assert!(stops(&successor(second), &trusted));
+}

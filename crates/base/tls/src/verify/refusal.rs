@@ -28,6 +28,9 @@ pub enum Refusal {
     /// Its issuer is neither a root nor among the intermediates.
     #[error("certificate of {certificate} is signed by an unknown authority, {issuer}")]
     UnknownAuthority { certificate: String, issuer: String },
+    /// It is not trusted, and comes with the proof that its cluster has replaced this one.
+    #[error("the certificate is from a cluster that has replaced this one")]
+    Replaced,
     /// It is self-signed and not among the trusted certificates.
     #[error("certificate of {certificate} is self-signed and not trusted")]
     SelfSigned { certificate: String },
@@ -114,9 +117,10 @@ impl From<Refusal> for rustls::Error {
             Refusal::NotYetValid { not_before, now, .. } => {
                 CertificateError::NotValidYetContext { time: time(now), not_before: time(not_before) }
             }
-            Refusal::UnknownAuthority { .. } | Refusal::SelfSigned { .. } | Refusal::OtherKey { .. } => {
-                CertificateError::UnknownIssuer
-            }
+            Refusal::UnknownAuthority { .. }
+            | Refusal::SelfSigned { .. }
+            | Refusal::OtherKey { .. }
+            | Refusal::Replaced => CertificateError::UnknownIssuer,
             Refusal::Purpose { .. } => CertificateError::InvalidPurpose,
             Refusal::Extension { .. } => CertificateError::UnhandledCriticalExtension,
             Refusal::Host { .. } => CertificateError::NotValidForName,

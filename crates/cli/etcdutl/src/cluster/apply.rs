@@ -41,8 +41,8 @@ pub const APPLY: CommandSpec = CommandSpec {
     long: "\
 Installs the program, the folder and the systemd unit on each host, and starts or restarts what has changed. It shows
 its plan, and asks first. Members restart one at a time, and the leader last. If one does not return or serves no
-client, it gets its previous settings and program back. No data is deleted, and an interrupted run continues with the
-next.
+client, it gets its previous settings and program back. Then the members get the roles in admin/roles.yaml. No data is
+deleted, and an interrupted run continues with the next.
 
 The hosts are reached with ssh, as root or as a user who may run sudo without a password. The directory is that of init,
 adopt or restore. It defaults to the one above $ETCDUTL_ADMIN.

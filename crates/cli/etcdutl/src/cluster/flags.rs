@@ -22,6 +22,7 @@ pub const PREFIX: Flag = Flag::text("prefix", "", "Allow the keys that begin wit
 pub const READ_ONLY: Flag = Flag::switch("read-only", "Allow only reading them");
 pub const ROOT: Flag = Flag::switch("root", "Allow everything, as Kubernetes needs");
 pub const KEEP_ROLES: Flag = Flag::switch("keep-roles", "Issue a certificate for an existing user, and show its roles");
+pub const REPLICA: Flag = Flag::switch("replica", "Add a member that serves clients, and has no vote");
 pub const REPLACE: Flag =
     Flag::switch("replace", "Like --keep-roles, but end the user's old certificates and password");
 pub const PLAIN: Flag =

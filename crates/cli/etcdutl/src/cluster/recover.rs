@@ -38,9 +38,11 @@ pub const COMMAND: CommandSpec = CommandSpec {
 For a cluster whose majority cannot return. It copies the data of the remaining hosts over ssh, compares that with the
 archive, shows the newest state and what may be lost, and writes restored folders. No host is changed before apply.
 
-The new members are the remaining hosts, and those that you add. Each host that cannot be reached must be off for good.
+The new members are the remaining hosts, and those that you add. Replicas stay replicas, unless no other member is left.
+Each host that cannot be reached must be off for good.
 
-Example:
+Examples:
+  etcdutl cluster recover prod --lost m1,m2,m3 --output recovered
   etcdutl cluster recover prod --lost m2,m3 --output recovered m4=10.0.0.4 m5=10.0.0.5
 ",
     ..CommandSpec::new(
@@ -78,13 +80,16 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
     })?;
     let survivors = examine(&admin, matches, scratch.path())?;
 
-    let members: Vec<String> = survivors.hosts.iter().map(|host| host.argument.clone()).chain(added).collect();
+    let has_voter = !added.is_empty() || survivors.hosts.iter().any(|host| !host.is_replica);
+    let (replicas, voters): (Vec<_>, Vec<_>) = survivors.hosts.iter().partition(|host| host.is_replica && has_voter);
+    let members: Vec<String> = voters.iter().map(|host| host.argument.clone()).chain(added).collect();
     if members.is_empty() {
         return Err(Failure::arguments(
             "no host is left; give the new members, such as m1=10.0.1.1 m2=10.0.1.2 m3=10.0.1.3",
         ));
     }
     let mut layout = Layout::new(Some(&admin), &members, &output, &warn).map_err(failure)?;
+    layout.keep_replicas(&Vec::from_iter(replicas.iter().map(|host| host.name.clone()))).map_err(failure)?;
     layout.recovery = Some(survivors.recovery.clone());
 
     let salvaged = salvage(&survivors, matches, scratch.path())?;

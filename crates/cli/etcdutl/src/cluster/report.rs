@@ -8,8 +8,8 @@ use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
 use inspect::words::{count, list};
 use provision::{
-    Access, AddedClient, AddedMember, Admin, Changes, Choices, Error, Existing, Host, Layout, Port, Renewal, Renewed,
-    Rotation, Step, VARIABLES_FILE, Warning,
+    Access, AddedClient, AddedMember, Admin, Changes, Choices, Error, Existing, Host, Layout, MemberRole, Port,
+    Renewal, Renewed, Rotation, Step, VARIABLES_FILE, Warning,
 };
 use syntax::shell_path;
 
@@ -129,16 +129,28 @@ pub fn size_advice(members: u64) -> Option<String> {
     }
 }
 
-pub fn added_member(admin: &Admin, host: &Host, AddedMember { folder, members }: &AddedMember) -> Result<()> {
-    let even = if members.is_multiple_of(2) { "\nThe number of members is even. Add or remove one more." } else { "" };
+pub fn added_member(admin: &Admin, host: &Host, role: MemberRole, added: &AddedMember) -> Result<()> {
+    let AddedMember { folder, voters } = added;
     let is_beside = folder.canonicalize().is_ok_and(|folder| folder.parent() == admin.path().parent());
     let elsewhere = if is_beside { "" } else { " apply finds only the folders beside admin, so move it there." };
+    let start = start(directory(admin), std::slice::from_ref(host), std::slice::from_ref(folder));
+
+    if role == MemberRole::Replica {
+        return out::prose(&format!(
+            "Added {} as a replica, and wrote {}.{elsewhere}\n\n{start}\n\n\
+             Applications near it can then use the endpoint {}.",
+            host.name,
+            folder.display(),
+            host.client_url()
+        ));
+    }
+
+    let even = if voters.is_multiple_of(2) { "\nThe number of members is even. Add or remove one more." } else { "" };
     out::prose(&format!(
-        "Added {} as a learner, and wrote {}. It gets its vote when it has caught up.{elsewhere}\n\n{}\n\n\
+        "Added {} as a learner, and wrote {}. It gets its vote when it has caught up.{elsewhere}\n\n{start}\n\n\
          Give each application its new file `endpoints`.{even}",
         host.name,
         folder.display(),
-        start(directory(admin), std::slice::from_ref(host), std::slice::from_ref(folder)),
     ))
 }
 

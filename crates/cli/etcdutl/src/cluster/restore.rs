@@ -207,6 +207,8 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
     let age = point.time.map(|time| format!(" It is {} old.", duration(Time::now().since(time).as_secs_f64())));
     let members: Vec<String> =
         layout.hosts.iter().map(|host| format!("{} at {}", host.name, host.client_url())).collect();
+    let replicas = Vec::from_iter(layout.replicas.iter().map(|host| &host.name));
+    let replicas = if replicas.is_empty() { String::new() } else { format!("\n  Replicas:     {}", list(&replicas)) };
     let authorities = match admin.filter(|_| !layout.is_rehearsal) {
         Some(admin) => {
             format!("those of {}, so applications keep their certificates", admin.path().display())
@@ -216,7 +218,7 @@ fn preview(point: &Point, keys: u64, layout: &Layout<'_>, admin: Option<&Admin>,
     out::prose(&format!(
         "This restores revision {}{cluster}, with {}.{}\n\
          Later changes are left out, also those of users and roles.\n  \
-         Members:      {}\n  Authorities:  {authorities}\n  Backup to:    {}",
+         Members:      {}{replicas}\n  Authorities:  {authorities}\n  Backup to:    {}",
         past::describe(point),
         count(keys, "key"),
         age.unwrap_or_default(),

@@ -8,7 +8,7 @@ use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
 use cmdline::table::{Names, Table, listing};
-use inspect::words::duration;
+use inspect::words::{duration, replica_lag};
 use rollout::{Application, Decisions, HostStatus, Options, Rollout, Status};
 use serde_json::{Value, json};
 
@@ -61,7 +61,7 @@ fn show(format: Format, status: &Status) -> Result<()> {
         vec![
             it.name.clone(),
             it.address.clone(),
-            it.state.clone(),
+            it.lag.map_or(it.state.clone(), |lag| format!("{} (lag: {})", it.state, replica_lag(lag))),
             known(it.build.clone()),
             known(it.certificate_end.map(date)),
         ]
@@ -100,6 +100,7 @@ fn object(status: &Status) -> Value {
         json!({
             "name": it.name, "address": it.address, "state": it.state, "build": it.build,
             "certificateEnd": it.certificate_end,
+            "lag": it.lag.map(|lag| json!({ "revisions": lag.revisions, "seconds": lag.seconds })),
         })
     };
     let client = |it: &Application| json!({ "name": it.name, "roles": it.roles, "isRevoked": it.is_revoked, "certificateEnd": it.certificate_end });

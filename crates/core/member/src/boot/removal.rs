@@ -5,7 +5,7 @@
 //! not made, and an entry in the log may never be committed.
 
 use crate::core::entry::store_entry;
-use crate::dirs::REMOVED;
+use crate::dirs::{REMOVED, REPLACED};
 use crate::ids::MemberId;
 use crate::{Fault, files};
 use disk::Disk;
@@ -26,6 +26,14 @@ pub fn record(disk: &dyn Disk) -> Result<(), Fault> {
 /// If a disk operation fails.
 pub fn forget(disk: &dyn Disk) -> Result<(), Fault> {
     files::remove(disk, REMOVED)
+}
+
+/// Records durably that another cluster has taken the place of this member's. That refuses all later starts.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn record_replacement(disk: &dyn Disk) -> Result<(), Fault> {
+    files::create_marker(disk, REPLACED)
 }
 
 /// Whether a removal is recorded, or one of the unconfirmed `entries` removes `me`.

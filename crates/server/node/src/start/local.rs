@@ -38,6 +38,8 @@ pub struct LocalMember {
     pub received: Arc<Mutex<ReceivedSnapshots>>,
     /// The peers that have reported that this member was removed.
     pub removed: tokio::sync::watch::Sender<std::collections::BTreeSet<MemberId>>,
+    /// A member whose host belongs to the cluster that has replaced this one.
+    pub replaced: tokio::sync::watch::Sender<Option<Member>>,
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
     /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
@@ -95,6 +97,13 @@ impl Local for LocalMember {
 
     fn removed(&self, by: MemberId) {
         self.removed.send_if_modified(|reporters| reporters.insert(by));
+    }
+
+    fn replaced(&self, id: MemberId) {
+        // The host of a member that was just added may have any past.
+        if let Some(member) = self.view().roster().get(id).filter(|member| member.has_run()) {
+            self.replaced.send_replace(Some(member.clone()));
+        }
     }
 
     fn has_run(&self, url: &str, me: Member) {
@@ -332,6 +341,7 @@ mod tests {
             parts: AtomicU64::new(0),
             received: Arc::default(),
             removed: tokio::sync::watch::Sender::default(),
+            replaced: tokio::sync::watch::Sender::default(),
             has_run: tokio::sync::watch::channel(None).0,
             history: AtStart::default(),
             status: Arc::default(),

@@ -69,6 +69,7 @@ pub struct Wiring {
     pub stopping: Arc<AtomicBool>,
     pub roster_changes: watch::Receiver<u64>,
     pub removed: watch::Sender<std::collections::BTreeSet<MemberId>>,
+    pub replaced: watch::Sender<Option<Member>>,
     pub has_run: watch::Sender<Option<(String, Member)>>,
     pub fatal: Fatal,
     /// Each thread that writes files holds a receiver.
@@ -108,6 +109,7 @@ impl Wiring {
             inbox: Arc::default(),
             waiters: Arc::default(),
             removed: watch::Sender::default(),
+            replaced: watch::Sender::default(),
             has_run: watch::Sender::new(None),
             fatal: Fatal::of_member(&disk, stopping.clone(), recording(options.on_halt.clone(), events.clone())),
             writers: watch::Sender::default(),
@@ -290,6 +292,7 @@ impl Wiring {
             disk: self.disk.clone(),
             fatal: self.fatal.clone(),
             removed: self.removed.clone(),
+            replaced: self.replaced.clone(),
             has_run: self.has_run.clone(),
             parts: AtomicU64::new(0),
             received: Arc::default(),

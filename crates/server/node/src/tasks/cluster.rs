@@ -228,6 +228,21 @@ pub async fn removed(
     );
 }
 
+/// Resolves when a restored cluster has taken the place of this one, and records and logs that.
+pub async fn replaced(disk: OsDisk, mut reports: watch::Receiver<Option<Member>>) {
+    let Some(member) = reports.wait_for(Option::is_some).await.ok().and_then(|report| report.clone()) else {
+        return std::future::pending().await;
+    };
+
+    let _ = tokio::time::timeout(RECORD_TIMEOUT, with_marker(&disk, removal::record_replacement)).await;
+    tracing::error!(
+        "remote-peer-id" = %member.id.hex(),
+        "remote-peer-urls" = ?member.peer_urls,
+        advice = "give the clients the endpoints of the new cluster; `etcdutl cluster add-member` adds this host to it",
+        "a restored cluster has replaced this one, so this member stops for good"
+    );
+}
+
 /// Waits for reports of this member's removal that its cluster does not refute. Returns their senders, or `None` at
 /// shutdown.
 ///

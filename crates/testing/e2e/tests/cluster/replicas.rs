@@ -52,7 +52,7 @@ async fn is_ready(cluster: &Cluster, number: usize) -> bool {
 #[tokio::test]
 async fn a_client_needs_no_other_endpoint_than_a_replica() {
     let (mut cluster, page) = start("replica-serves", 2).await;
-    let added = page.run(&page.commands("Add a replica")[0].replace("10.0.1.1", "10.0.0.2")).await;
+    let added = page.run(&page.commands("Add a replica by hand")[0].replace("10.0.1.1", "10.0.0.2")).await;
     assert!(added.contains("added as replica"), "{added}");
     join(&mut cluster, 1).await;
     assert!(is_ready(&cluster, 1).await);

@@ -9,9 +9,10 @@ mod interruptions;
 mod layouts;
 mod recovery;
 mod routine;
+mod sites;
 mod upgrades;
 
-use crate::network::Host;
+use crate::network::{Host, Link};
 use crate::system::System;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -33,6 +34,8 @@ struct Site {
     operator: System,
     /// By the last byte of their addresses, which is 11 for the guides' 10.0.0.1, and 21 for 10.0.1.1.
     hosts: BTreeMap<u8, (System, Host)>,
+    /// With it, the hosts below 21 are at another site than the operator and the other hosts.
+    link: Option<Link>,
     bridge: Host,
     backup: TempDir,
 }
@@ -51,7 +54,7 @@ impl Site {
             echo 'StrictHostKeyChecking accept-new' >.ssh/config",
         );
 
-        let mut site = Site { operator, hosts: BTreeMap::new(), bridge, backup };
+        let mut site = Site { operator, hosts: BTreeMap::new(), link: None, bridge, backup };
         numbers.iter().for_each(|number| site.add_host(*number));
         site
     }
@@ -59,13 +62,21 @@ impl Site {
     /// A site whose first three hosts run the cluster of the guide, with the application `app`.
     fn with_cluster(numbers: &[u8]) -> Site {
         let site = Site::new(numbers);
-        site.operator.run(&guide("setup.md", "Set up a secure cluster")[0]);
-        site.admin(&guide("setup.md", "Add an application")[0]);
+        site.set_up();
         site
     }
 
+    fn set_up(&self) {
+        self.operator.run(&guide("setup.md", "Set up a secure cluster")[0]);
+        self.admin(&guide("setup.md", "Add an application")[0]);
+    }
+
     fn add_host(&mut self, number: u8) {
-        let host = self.bridge.attach(number);
+        let bridge = match &self.link {
+            Some(link) if number < 21 => &link.far,
+            _ => &self.bridge,
+        };
+        let host = bridge.attach(number);
         let system = System::boot_with(&format!("host{number}"), &host, Some(self.backup.path()));
         fs::create_dir_all(system.path("/root/.ssh")).unwrap();
         fs::copy(self.operator.path("/root/.ssh/id_ed25519.pub"), system.path("/root/.ssh/authorized_keys")).unwrap();

@@ -1,5 +1,9 @@
 //! Network namespaces, joined by a bridge in a further one. None has a route to anywhere else.
 
+mod link;
+
+pub use link::{Link, State};
+
 use super::tools::{command, unique_name};
 use std::ffi::OsStr;
 use std::net::Ipv4Addr;
@@ -20,10 +24,15 @@ impl Host {
 
     /// A namespace with a bridge, to which [`Host::attach`] connects others.
     pub fn bridge() -> Host {
-        let host = Host::new(address(1));
+        Host::bridge_at(1)
+    }
+
+    /// The same, with this last byte of its address.
+    pub fn bridge_at(number: u8) -> Host {
+        let host = Host::new(address(number));
         host.ip("link add bridge0 type bridge");
         // By default a bridge takes the lowest MAC address of its ports, which changes when they do.
-        host.ip("link set bridge0 address 02:00:00:00:00:01");
+        host.ip(&format!("link set bridge0 address 02:00:00:00:00:{number:02x}"));
         host.configure("bridge0");
         host
     }

@@ -21,6 +21,7 @@ mod probe;
 mod recovery;
 mod rehearsals;
 mod released;
+mod replicas;
 mod restores;
 mod revocations;
 #[cfg(feature = "all")]

@@ -1,14 +1,15 @@
 //! Kubernetes on Quorate, with the files that kubeadm writes for `deploy/kubernetes/kubeadm.yaml`.
 
 use super::cluster::{Cluster, await_that, is_deleted, is_ready, with_node};
-use super::control_plane::Node;
+use super::control_plane::{NAMESPACE, Node};
 use super::json::{items, parse, text};
 use super::kubelet::Kubelet;
 use super::runtime::Image;
 use crate::release;
+use crate::tools::Daemon;
 use serde_json::json;
 use testkit::command::{run, succeed};
-use testkit::manual;
+use testkit::{manual, poll};
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 const ETCD_IMAGE: &str = "localhost/etcd:3.6";
@@ -55,23 +56,9 @@ fn the_static_pod_switches_from_etcd_and_back() {
 fn deployments_go_on_through_the_loss_of_the_leader() {
     let image = Image::unpack();
     let node = Node::init(&image);
-    let peer_url = |number: usize| format!("https://127.0.0.1:{}", 2380 + 100 * number);
-    let client_url = |number: usize| format!("https://127.0.0.1:{}", 2379 + 100 * number);
-    let list = (0..3).map(|number| format!("m{number}={}", peer_url(number))).collect::<Vec<_>>().join(",");
     let endpoints = (0..3).map(client_url).collect::<Vec<_>>().join(",");
 
-    let start = |number: usize| {
-        let peers = peer_url(number);
-        let clients = client_url(number);
-        let data = image.path(&format!("m{number}"));
-        let flags = format!(
-            "--name=m{number} --data-dir={} --initial-cluster={list} --listen-peer-urls={peers} \
-             --initial-advertise-peer-urls={peers} --listen-client-urls={clients} --advertise-client-urls={clients} \
-             --listen-metrics-urls=",
-            data.display()
-        );
-        Some(node.start_etcd_with(&format!("m{number}"), &flags.split(' ').map(str::to_owned).collect::<Vec<_>>()))
-    };
+    let start = |number: usize| Some(start_member(&image, &node, number, 3, "new"));
     let leader = || {
         let mut status = node.etcdctl();
         status.env("ETCDCTL_ENDPOINTS", &endpoints).args(["endpoint", "status", "--write-out=json"]);
@@ -94,6 +81,54 @@ fn deployments_go_on_through_the_loss_of_the_leader() {
             await_that("all members are healthy", || health().status.success());
         }
     });
+}
+
+#[test]
+fn an_api_server_needs_no_other_endpoint_than_a_replica() {
+    let image = Image::unpack();
+    let node = Node::init(&image);
+    let _voter = start_member(&image, &node, 0, 1, "new");
+    let add = || run(node.etcdctl().args(["member", "add", "m1", "--replica", "--peer-urls", &peer_url(1)]), b"");
+    poll(add, |output| output.status.success());
+
+    let _replica = start_member(&image, &node, 1, 2, "existing");
+    let _api_server = node.start_api_server_with(&[&format!("--etcd-servers={}", client_url(1))]);
+    node.create_namespace(NAMESPACE);
+
+    // A consistent list needs a progress notification of the watch, and an event needs a lease.
+    for name in ["a", "b", "c"] {
+        node.kubectl(&["create", "configmap", name]);
+        assert!(node.kubectl(&["get", "configmaps", "--output=name"]).contains(&format!("configmap/{name}")));
+    }
+    let event = json!({"apiVersion": "v1", "kind": "Event", "metadata": {"name": "a"}, "involvedObject": {"namespace": NAMESPACE}});
+    succeed(node.kubectl_command().args(["create", "-n", NAMESPACE, "-f-"]), event.to_string().as_bytes());
+
+    assert!(!succeed(node.etcdctl().args(["lease", "list"]), b"").contains("found 0 leases"));
+    assert!(succeed(node.etcdctl().args(["member", "list"]), b"").contains(", true"), "it is still a learner");
+}
+
+fn peer_url(number: usize) -> String {
+    format!("https://127.0.0.1:{}", 2380 + 100 * number)
+}
+
+fn client_url(number: usize) -> String {
+    format!("https://127.0.0.1:{}", 2379 + 100 * number)
+}
+
+/// Starts one of `count` members, with the other flags of the static pod.
+fn start_member(image: &Image, node: &Node, number: usize, count: usize, state: &str) -> Daemon {
+    let list = (0..count).map(|number| format!("m{number}={}", peer_url(number))).collect::<Vec<_>>().join(",");
+    let peers = peer_url(number);
+    let clients = client_url(number);
+    let data = image.path(&format!("m{number}"));
+
+    let flags = format!(
+        "--name=m{number} --data-dir={} --initial-cluster={list} --initial-cluster-state={state} \
+         --listen-peer-urls={peers} --initial-advertise-peer-urls={peers} --listen-client-urls={clients} \
+         --advertise-client-urls={clients} --listen-metrics-urls=",
+        data.display()
+    );
+    node.start_etcd_with(&format!("m{number}"), &flags.split(' ').map(str::to_owned).collect::<Vec<_>>())
 }
 
 /// Waits until the member at kubeadm's port is healthy, and runs this program.

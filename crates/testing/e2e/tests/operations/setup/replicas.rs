@@ -1,0 +1,75 @@
+//! Replicas in generated folders, and members whose cluster was replaced. `install/apply/sites.rs` has the hosts.
+
+use super::members::{join, start};
+use super::{Setup, plan_member};
+use std::fs;
+
+fn read(setup: &Setup, file: &str) -> String {
+    fs::read_to_string(setup.path(&format!("cluster/{file}"))).expect("a file").trim().to_owned()
+}
+
+async fn add(setup: &mut Setup, flag: &str) -> String {
+    let member = plan_member(&mut setup.cluster, "127.0.0.1");
+    let output = setup.admin(&format!("etcdutl cluster add-member {member} {flag}")).await;
+
+    let number = setup.cluster.members.len() - 1;
+    setup.install(number);
+    join(setup, number).await;
+    output
+}
+
+#[tokio::test]
+async fn the_folders_record_the_roles_and_an_application_keeps_the_replica_that_it_names() {
+    let mut setup = start("setup-replica", 1).await;
+    setup.admin("etcdutl cluster add-client far --prefix /app/; etcdutl cluster add-client near --prefix /app/").await;
+    let output = add(&mut setup, "--replica").await;
+    let [voter, replica] = [0, 1].map(|number| setup.cluster.members[number].client_url());
+    assert!(output.contains(&replica) && !output.contains("even"), "{output}");
+
+    setup.page.run(&format!("echo {replica} >cluster/near/endpoints")).await;
+    setup.expect_access("near").await;
+    setup.refused("etcdutl cluster remove-member m1", "m1 is the last voter").await;
+
+    assert!(!add(&mut setup, "").await.contains("names no member"));
+    assert!(read(&setup, "admin/roles.yaml").ends_with("voters: m1,m3\nreplicas: m2"));
+    assert_eq!(read(&setup, "near/endpoints"), replica);
+    assert!(read(&setup, "far/endpoints").contains(&voter) && !read(&setup, "far/endpoints").contains(&replica));
+
+    setup.admin("etcdctl snapshot save s.db; etcdutl cluster restore s.db --output new --yes").await;
+    setup.page.run("test -d new/m3/data; test ! -e new/m2/data; cmp new/near/endpoints cluster/near/endpoints").await;
+    setup.page.run("cmp new/admin/roles.yaml cluster/admin/roles.yaml").await;
+
+    let output = setup.admin("etcdutl cluster remove-member m2").await;
+    assert!(output.contains("near/endpoints names no member"), "{output}");
+    assert!(!read(&setup, "admin/roles.yaml").contains("m2"));
+}
+
+#[tokio::test]
+async fn a_member_stops_for_good_when_it_meets_the_cluster_that_has_replaced_its_own() {
+    let mut setup = start("setup-replaced", 1).await;
+    add(&mut setup, "--replica").await;
+    setup.admin("etcdctl put key value; etcdctl snapshot save s.db").await;
+
+    // Only the host of the replica gets the restored cluster, so the voter still has its quorum.
+    setup.cluster.members[1].crash();
+    let host = format!("m2=127.0.0.1:{}", setup.cluster.members[1].client_port);
+    setup.admin(&format!("etcdutl cluster restore s.db --output new --yes {host}")).await;
+    setup.admin("etcdctl put key later; rm -r hosts/m2; cp -r new/m2 hosts").await;
+    setup.cluster.members[1].start();
+
+    let old = &mut setup.cluster.members[0];
+    old.logged("a restored cluster has replaced this one").await;
+    assert!(old.ended().await.status.success());
+    assert_eq!(setup.try_as("../new/admin", "etcdctl get key").await.as_deref(), Ok("key\nvalue\n"));
+
+    setup.cluster.members[1].crash();
+    let old = &mut setup.cluster.members[0];
+    old.start();
+    old.logged("data/member/replaced").await;
+    assert!(old.ended().await.status.success());
+
+    fs::remove_file(old.data.join("member/replaced")).expect("the marker");
+    old.start();
+    let get = async || setup.try_as("admin", "etcdctl get key").await.ok();
+    assert_eq!(testkit::until("the old cluster serves again", get).await, "key\nlater\n");
+}
