@@ -184,7 +184,8 @@ impl Host {
         self.url(self.is_secure[1], self.port)
     }
 
-    pub(crate) fn peer_url(&self) -> String {
+    /// Where the other members reach it.
+    pub fn peer_url(&self) -> String {
         self.url(self.is_secure[0], self.port + 1)
     }
 

@@ -1,5 +1,6 @@
 //! The folders of a cluster that continues from a backup. The old folders are only read.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -16,7 +17,7 @@ use crate::choices::Choices;
 use crate::error::{Error, Result, Skip, Warn, Warning};
 use crate::files::{self, PUBLIC, SECRET};
 use crate::folders::{self, Folder};
-use crate::host::Host;
+use crate::host::{Host, address_in};
 use crate::init::archive_location;
 use crate::issue::{self, Names};
 use crate::port::Port;
@@ -98,7 +99,6 @@ impl<'a> Layout<'a> {
         }
         files::check_unused(output)?;
         let folders = admin.map(|admin| folders::all(admin, None, warn)).transpose()?.unwrap_or_default();
-        let are_former = hosts.is_empty();
         let hosts = match (admin, hosts) {
             (Some(admin), []) => Host::parse_all(&former_hosts(admin, &folders)?)?,
             (None, []) => {
@@ -110,7 +110,7 @@ impl<'a> Layout<'a> {
             }
             _ => Host::parse_all(hosts)?,
         };
-        let mut layout = Layout {
+        let layout = Layout {
             hosts: hosts.iter().map(|host| admin.map_or_else(|| host.clone(), |admin| admin.place(host))).collect(),
             replicas: Vec::new(),
             is_rehearsal: false,
@@ -125,11 +125,6 @@ impl<'a> Layout<'a> {
             && !layout.hosts.iter().all(|host| layout.is_unmoved(host))
         {
             admin.check_keys("a new host")?;
-        }
-        if let Some(admin) = admin
-            && are_former
-        {
-            layout.keep_replicas(&Vec::from_iter(admin.roles()?.into_keys()))?;
         }
 
         for (path, text) in layout.hosts.iter().filter_map(|host| layout.former(host)) {
@@ -148,16 +143,20 @@ impl<'a> Layout<'a> {
         Ok(layout)
     }
 
-    /// Makes replicas of the old hosts with these names, unless they are among the voters.
-    pub fn keep_replicas(&mut self, names: &[String]) -> Result<()> {
+    /// Keeps the replicas of the old folders, except for those that are `lost`, or whose place a voter takes.
+    pub fn keep_replicas(&mut self, lost: &BTreeSet<String>) -> Result<()> {
         let Some(admin) = self.admin else { return Ok(()) };
-        let is_kept = |name: &String| names.contains(name) && self.hosts.iter().all(|host| host.name != *name);
+        let roles = admin.roles()?;
 
-        for folder in self.folders.iter().filter(|folder| !folder.is_client() && is_kept(&folder.holder.name)) {
-            let Some(url) = folder.settings.iter().flat_map(client_urls).next() else { continue };
-            let replica = admin.place(&Host::parse(&argument(&folder.holder.name, url))?);
-            self.hosts.iter().try_for_each(|it| replica.check_beside(&it.name, &[it.client_url(), it.peer_url()]))?;
-            self.replicas.push(replica);
+        for (name, url) in configured_hosts(&self.folders).filter(|it| roles.get(it.0) == Some(&MemberRole::Replica)) {
+            let replica = admin.place(&Host::parse(&argument(name, url))?);
+            let fits = |voter: &Host| {
+                !voter.displaces(url)
+                    && replica.check_beside(&voter.name, &[voter.client_url(), voter.peer_url()]).is_ok()
+            };
+            if self.hosts.iter().all(fits) && address_in(url).is_none_or(|address| !lost.contains(&address)) {
+                self.replicas.push(replica);
+            }
         }
         Ok(())
     }
@@ -582,8 +581,13 @@ fn has_archive_arg(text: &Settings, part: &str) -> bool {
     named.iter().flatten().map(String::as_str).chain(text.get("archive-args")).any(|args| args.contains(part))
 }
 
-/// The members as `NAME=HOST:PORT`. The endpoints of `admin` decide, because the folder of a removed member may remain.
+/// The voters as `NAME=HOST:PORT`. The roles or else the endpoints of `admin` decide, because the folder of a removed
+/// member may remain.
 fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
+    let roles = admin.roles()?;
+    let chosen = configured_hosts(folders).filter(|(name, _)| roles.get(*name) == Some(&MemberRole::Voter));
+    let is_chosen = |url: &String| configured_hosts(folders).any(|(name, own)| own == url && roles.contains_key(name));
+
     let host = |url: &String| {
         let text = configurations(folders).map(|(_, text)| text).find(|text| client_urls(text).any(|it| it == url));
         let name = text.and_then(|text| text.get("name"));
@@ -594,7 +598,14 @@ fn former_hosts(admin: &Admin, folders: &[Folder]) -> Result<Vec<String>> {
             ))
         })
     };
-    endpoints(&admin.path)?.iter().map(host).collect()
+    let endpoints = endpoints(&admin.path)?;
+    let others = endpoints.iter().filter(|url| !is_chosen(url)).map(host);
+    chosen.map(|(name, url)| Ok(argument(name, url))).chain(others).collect()
+}
+
+/// The name and the first client URL of each host that has its settings.
+fn configured_hosts(folders: &[Folder]) -> impl Iterator<Item = (&str, &str)> {
+    folders.iter().filter_map(|folder| Some((&*folder.holder.name, client_urls(folder.settings.as_ref()?).next()?)))
 }
 
 /// `NAME=HOST:PORT` for a client URL.

@@ -2,20 +2,20 @@
 
 mod roles;
 
-use std::fs::File;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use inspect::words::{duration, list};
 use provision::{ClientFolder, MemberRole, Position};
 
-use crate::error::{Error, Result, failed};
-use crate::gather::{POLL, Rollout};
+use crate::error::{Error, Result};
+use crate::gather::{POLL, Rollout, survey};
 use crate::health::{Health, leads, listed};
 use crate::plan::{Change, Plan, Switch};
 use crate::situation::{Host, Presence, Role, Wanted};
 use crate::wire::{Former, Installation, Installed, Request, UnitState, UnitStatus};
-use crate::{Report, files, wanted};
+use crate::{Report, wanted};
 
 /// A member must be healthy for this long, so that clients have connected to it again before the next one stops.
 const SETTLING: Duration = Duration::from_secs(3);
@@ -96,7 +96,12 @@ impl Run<'_, '_> {
         let stopped = plan.stops.iter().copied().filter(is_unconfirmed);
         let numbers: Vec<usize> = restarted.map(|change| change.host).chain(stopped).collect();
 
-        if self.rollout.health(&numbers, &[]).is_some_and(|health| health.has_quorum()) {
+        let has_quorum = if situation.is_mixed() {
+            self.rollout.mixed_health(&numbers).is_some_and(|health| health.has_quorum())
+        } else {
+            self.rollout.surveys(&numbers, &[]).iter().flatten().any(Health::has_quorum)
+        };
+        if has_quorum {
             let text = "the members have a quorum by now, so nothing was changed. Repeat this command for a new plan";
             return Err(Error::Failed(text.to_owned()));
         }
@@ -173,15 +178,15 @@ impl Run<'_, '_> {
             if self.rollout.situation.is_first_start() { self.rollout.situation.replaced.clone() } else { None };
         let Some(recovery) = replaced.and_then(|replaced| replaced.recovery) else { return Ok(()) };
 
+        let examined = |number: usize| recovery.survivors.get(&self.host(number).address).copied();
+        let has_data = |number: &usize| self.host(*number).installed().is_some_and(Installed::has_data);
+        let (numbers, examined): (Vec<usize>, Vec<Position>) =
+            stopped.iter().copied().filter(has_data).filter_map(|number| Some((number, examined(number)?))).unzip();
+
+        let positions = self.rollout.at_once(&numbers, &|_, link| link.call::<Position>(&Request::Position));
         let mut advanced = Vec::new();
-        for &number in stopped {
-            let has_data = self.host(number).installed().is_some_and(Installed::has_data);
-            if let Some(examined) = recovery.survivors.get(&self.host(number).address)
-                && has_data
-                && self.call::<Position>(number, Request::Position)? != *examined
-            {
-                advanced.push(self.host(number).name.clone());
-            }
+        for ((number, examined), position) in numbers.into_iter().zip(examined).zip(positions) {
+            advanced.extend((position? != examined).then(|| self.host(number).name.clone()));
         }
         if advanced.is_empty() {
             return Ok(());
@@ -209,10 +214,6 @@ impl Run<'_, '_> {
         }
 
         self.progress(number, "installing");
-        if change.has_data {
-            self.send_data(number)?;
-        }
-
         let Wanted { location, files, .. } = self.wanted(number).clone();
         let installation = Installation {
             location,
@@ -274,20 +275,18 @@ impl Run<'_, '_> {
         Ok(())
     }
 
-    fn send_data(&mut self, number: usize) -> Result<()> {
-        let root = self.rollout.folders[number].join("data");
-        let location = self.wanted(number).location.clone();
+    /// Only a first start has data to send. The old cluster is down meanwhile, so all hosts get theirs at once.
+    fn send_data(&mut self, changes: &[Change]) -> Result<()> {
+        let numbers = Vec::from_iter(changes.iter().filter(|change| change.has_data).map(|change| change.host));
+        let place = |number: &usize| {
+            (*number, (self.rollout.folders[*number].join("data"), self.wanted(*number).location.clone()))
+        };
+        let places = BTreeMap::from_iter(numbers.iter().map(place));
 
-        for (path, is_directory) in [(PathBuf::new(), true)].into_iter().chain(files::walk(&root, &|_| true)?) {
-            self.progress(number, &format!("sending data/{}", path.display()));
-            let source = root.join(&path);
-            let mut file = File::open(&source).map_err(failed("open", &source))?;
-            let bytes = (!is_directory).then_some(file.metadata().map_err(failed("read", &source))?.len());
-
-            let request = Request::PutData { location: location.clone(), path, bytes };
-            self.rollout.link(number).call_with::<()>(&request, &mut file, bytes.unwrap_or(0))?;
-        }
-        Ok(())
+        (self.rollout.options.progress)("sending the data");
+        let sent =
+            self.rollout.at_once(&numbers, &|number, link| link.send_data(&places[&number].0, &places[&number].1));
+        sent.into_iter().collect()
     }
 
     fn update(&mut self, change: &Change) -> Result<()> {
@@ -297,6 +296,7 @@ impl Run<'_, '_> {
 
     /// No member starts before all have their files.
     fn start_together(&mut self, changes: &[Change]) -> Result<()> {
+        self.send_data(changes)?;
         let (back, others): (Vec<&Change>, Vec<&Change>) =
             changes.iter().partition(|change| change.switch == Some(Switch::Back));
         for change in others.iter().filter(|change| change.has_work()) {
@@ -311,10 +311,21 @@ impl Run<'_, '_> {
             started.push((change, self.start(change)?));
         }
 
+        // A replica that does not return must not undo the start of the voters.
+        let situation = &self.rollout.situation;
+        let (replicas, voters): (Vec<_>, Vec<_>) =
+            started.into_iter().partition(|(change, _)| situation.is_replica(&situation.hosts[change.host]));
+        self.await_together(&voters)?;
+        replicas.chunks(1).try_for_each(|replica| self.await_together(replica))
+    }
+
+    fn await_together(&mut self, started: &[(&Change, UnitStatus)]) -> Result<()> {
+        let changes = Vec::from_iter(started.iter().map(|(change, _)| (*change).clone()));
+
         // The other hosts may not have been installed yet.
         let needs_quorum = !self.rollout.situation.is_local;
-        if let Some(absence) = self.await_return(&started, needs_quorum)? {
-            return Err(self.give_up(changes, absence));
+        if let Some(absence) = self.await_return(started, needs_quorum)? {
+            return Err(self.give_up(&changes, absence));
         }
 
         changes.iter().try_for_each(|change| self.commit(change, "started"))?;
@@ -484,7 +495,8 @@ impl Run<'_, '_> {
             return None;
         }
 
-        let error = match self.rollout.survey_through(change.host, &[]) {
+        let given = self.rollout.given();
+        let error = match survey(self.rollout.link(change.host), &[], &given) {
             Ok(health) => health.at(&change.peer_url).filter(|it| it.observation.is_none())?.error.clone(),
             Err(error) => error.to_string(),
         };

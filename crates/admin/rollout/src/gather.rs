@@ -217,8 +217,10 @@ impl<'a> Rollout<'a> {
         let foreign = of(Presence::Foreign);
 
         self.situation.health = self.settled_health(&own);
-        for number in foreign {
-            let health = self.settled_health(&[number]);
+        for (number, mut health) in foreign.clone().into_iter().zip(self.surveys(&foreign, &[])) {
+            if self.situation.is_mixed() || health.as_ref().is_some_and(Health::is_electing) {
+                health = self.settled_health(&[number]);
+            }
             self.situation.hosts[number].found.iter_mut().for_each(|found| found.foreign.clone_from(&health));
         }
     }
@@ -235,32 +237,42 @@ impl<'a> Rollout<'a> {
         }
     }
 
-    /// Asks through one of these hosts after the other, until one sees a quorum. `None` if no member answers.
+    /// Asks through the first of these hosts, and through the others unless it sees a quorum. `None` if no member answers.
     /// The members at the `skipped` peer URLs are not asked.
     pub(crate) fn health(&mut self, hosts: &[usize], skipped: &[String]) -> Option<Health> {
         if self.situation.is_mixed() {
             return self.mixed_health(hosts);
         }
 
-        let mut best: Option<Health> = None;
-        for &number in hosts {
-            let Ok(health) = self.survey_through(number, skipped) else { continue };
-            if health.has_quorum() {
-                return Some(health);
-            }
-            if health.observations().count() > best.as_ref().map_or(0, |best| best.observations().count()) {
-                best = Some(health);
-            }
+        let (first, others) = hosts.split_at_checked(1)?;
+        let mut all = self.surveys(first, skipped);
+        if !all.iter().flatten().any(Health::has_quorum) {
+            all.extend(self.surveys(others, skipped));
         }
-        best
+        let answers = all.into_iter().flatten().filter(|health| health.observations().count() > 0);
+        answers.rev().max_by_key(|health| (health.has_quorum(), health.observations().count()))
     }
 
-    /// The members as one host sees them at their peer ports.
-    pub(crate) fn survey_through(&mut self, number: usize, skipped: &[String]) -> Result<Health> {
-        let request = if skipped.is_empty() { Request::Survey } else { Request::SurveyWithout(skipped.to_vec()) };
-        let encoded: Vec<u8> = self.link(number).call(&request)?;
-        let survey = SurveyResponse::decode(&encoded[..]).map_err(|error| Error::Failed(error.to_string()))?;
-        Ok(Health::new(survey.members, &self.given()))
+    /// The members as each of these hosts sees them.
+    pub(crate) fn surveys(&mut self, hosts: &[usize], skipped: &[String]) -> Vec<Option<Health>> {
+        let given = self.given();
+        self.at_once(hosts, &|_, link| survey(link, skipped, &given).ok())
+    }
+
+    /// Works on these hosts at the same time, where each may take long. The results are in their order.
+    pub(crate) fn at_once<T: Send>(
+        &mut self,
+        hosts: &[usize],
+        work: &(dyn Fn(usize, &mut Link) -> T + Sync),
+    ) -> Vec<T> {
+        let mut links = Vec::from_iter(self.links.iter_mut().map(Option::as_mut));
+        std::thread::scope(|scope| {
+            let threads = Vec::from_iter(hosts.iter().map(|&number| {
+                let link = links[number].take().expect("only a host that has answered is used, and only once");
+                scope.spawn(move || work(number, link))
+            }));
+            threads.into_iter().map(|thread| thread.join().expect("no work on a host panics")).collect()
+        })
     }
 
     /// What the admin folder knows beyond the members.
@@ -318,6 +330,14 @@ impl<'a> Rollout<'a> {
         let new = others.filter(|(_, host, _)| needs(host, own) || needs(own, host));
         new.map(|(.., wanted)| wanted.peer_url.clone()).collect()
     }
+}
+
+/// The members as one host sees them at their peer ports. Those at the `skipped` peer URLs are not asked.
+pub(crate) fn survey(link: &mut Link, skipped: &[String], given: &inspect::Given) -> Result<Health> {
+    let request = if skipped.is_empty() { Request::Survey } else { Request::SurveyWithout(skipped.to_vec()) };
+    let encoded: Vec<u8> = link.call(&request)?;
+    let survey = SurveyResponse::decode(&encoded[..]).map_err(|error| Error::Failed(error.to_string()))?;
+    Ok(Health::new(survey.members, given))
 }
 
 /// The situation before any host is asked.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use serde::de::DeserializeOwned;
 use syntax::shell_word;
 
 use crate::error::{Error, Result, failed};
-use crate::machine;
 use crate::payload::Payload;
 use crate::situation::Unlinked;
 use crate::wire::{self, GREETING, HEARTBEAT, Offer, Request};
+use crate::{files, machine};
 
 const SCRIPT: &str = include_str!("host.sh");
 /// A host that hangs or is switched off counts as lost after half a minute.
@@ -209,6 +209,19 @@ impl Link {
     /// Copies the content that follows an answer.
     pub fn download(&mut self, output: &mut dyn Write, bytes: u64) -> Result<()> {
         wire::copy(&mut self.input, output, bytes).map_err(|error| self.broken(&error))
+    }
+
+    /// Stages the data directory `root` for the member's folder at `location`.
+    pub fn send_data(&mut self, root: &Path, location: &Path) -> Result<()> {
+        for (path, is_directory) in [(PathBuf::new(), true)].into_iter().chain(files::walk(root, &|_| true)?) {
+            let source = root.join(&path);
+            let mut file = File::open(&source).map_err(failed("open", &source))?;
+            let bytes = (!is_directory).then_some(file.metadata().map_err(failed("read", &source))?.len());
+
+            let request = Request::PutData { location: location.to_owned(), path, bytes };
+            self.call_with::<()>(&request, &mut file, bytes.unwrap_or(0))?;
+        }
+        Ok(())
     }
 
     /// Makes a program available for installation.

@@ -184,6 +184,13 @@ impl Host {
 }
 
 impl Wanted {
+    /// All peer URLs of its member. An adopted one may have several.
+    pub fn peer_urls(&self) -> Vec<String> {
+        let settings = crate::files::settings(&self.saved);
+        let urls = settings.as_ref().and_then(|it| it.get("initial-advertise-peer-urls")).unwrap_or(&self.peer_url);
+        urls.split(',').map(|url| url.trim().to_owned()).collect()
+    }
+
     /// Whether its member sets its data aside, and joins again, when it has got a new id.
     pub fn rejoins(&self) -> bool {
         crate::files::settings(&self.files).is_some_and(|it| it.get("auto-rejoin") == Some("true"))

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use inspect::words::list;
-use provision::{MemberRole, Recovery};
+use provision::Recovery;
 
 use crate::error::{Error, Result, failed};
 use crate::files;
@@ -38,7 +38,7 @@ pub struct Survivor {
     pub name: String,
     /// Its place, as `NAME=HOST:PORT`.
     pub argument: String,
-    /// Whether it is a replica, and the operator has not chosen it as a voter.
+    /// Whether the operator has chosen that role for it.
     pub is_replica: bool,
     /// The copy of its data directory, if it has one.
     pub copy: Option<PathBuf>,
@@ -73,11 +73,7 @@ impl Rollout<'_> {
             let mut survivor = Survivor {
                 name: host.name.clone(),
                 argument: argument(&host),
-                is_replica: self
-                    .situation
-                    .roles
-                    .get(&host.name)
-                    .map_or_else(|| self.situation.is_replica(&host), |role| *role == MemberRole::Replica),
+                is_replica: self.situation.wants_replica(&host),
                 copy: None,
                 description: "has no data".to_owned(),
             };

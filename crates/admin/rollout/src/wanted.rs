@@ -133,7 +133,7 @@ fn default_unit(host: &Host) -> Option<String> {
 /// added has that too.
 fn initial_cluster(situation: &Situation, host: &Host, health: &Health) -> String {
     let added = host.wanted().filter(|wanted| situation.wants_replica(host) && health.at(&wanted.peer_url).is_none());
-    let added = added.map(|wanted| MemberSurvey { peer_urls: vec![wanted.peer_url.clone()], ..Default::default() });
+    let added = added.map(|wanted| MemberSurvey { peer_urls: wanted.peer_urls(), ..Default::default() });
 
     let entries = health.members.iter().chain(&added).flat_map(|member| {
         let own = situation.members().find(|(.., wanted)| member.peer_urls.contains(&wanted.peer_url));

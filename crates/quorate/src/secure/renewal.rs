@@ -4,6 +4,7 @@
 
 use crate::StartError;
 use config::{Config, Side};
+use member::boot::dirs;
 use parking_lot::Mutex;
 use prometheus::IntGaugeVec;
 use proto::quoratepb::Identities;
@@ -50,6 +51,7 @@ pub struct Renewals {
 struct Managed {
     side: Side,
     file: PathBuf,
+    data_dir: PathBuf,
     /// The last valid content of that file.
     issuer: Option<Issuer>,
     /// The content of the file of trusted authorities.
@@ -179,7 +181,13 @@ impl Managed {
     }
 
     fn issue_if_due(&mut self, now: SystemTime) -> Result<Issued, SetupError> {
-        let issuer = Issuer::read(&self.file)?;
+        let mut issuer = Issuer::read(&self.file)?;
+        // A restored cluster that has not begun must not stop the old one, or neither would serve.
+        let has = |path: &str| self.data_dir.join(path).exists();
+        if !has(dirs::LOG) || has(dirs::RESTORED) || has(dirs::FIRST_START) {
+            issuer.drop_notices();
+        }
+
         let mut subject = self.subject.clone();
         if issuer.host().is_some() {
             subject.hosts = Vec::from_iter(issuer.names());
@@ -233,6 +241,7 @@ fn managed(config: &Config, audit: Option<audit::Log>) -> Vec<Managed> {
         Some(Managed {
             side: side.clone(),
             file: side.issuer.clone()?,
+            data_dir: config.data_dir.clone(),
             issuer: None,
             trusted: Vec::new(),
             is_rotating: false,

@@ -29,9 +29,9 @@ impl Run<'_, '_> {
         // A member that is still running would begin to join at once, and be interrupted by its restart.
         self.call::<()>(number, Request::Pause)?;
 
-        let url = self.wanted(number).peer_url.clone();
-        let add = async |client: Client| client.member_add_as_replica(vec![url.clone()]).await.map(drop);
-        self.change_members(number, "adding it as a replica", None, add, &|member| member.is_some())
+        let urls = self.wanted(number).peer_urls();
+        let add = async |client: Client| client.member_add_as_replica(urls.clone()).await.map(drop);
+        self.change_members(number, "adding it as a replica", None, add, &|it| it.is_some_and(|it| it.is_replica))
     }
 
     fn promote(&mut self, number: usize) -> Result<()> {
@@ -150,9 +150,11 @@ impl Run<'_, '_> {
         )))
     }
 
+    /// The leader, if its host answers. A follower cannot pass on a promotion by a user who has only a certificate.
     fn serving_voter(&self, health: &Health) -> Option<usize> {
-        let serves = |url: &str| health.at(url).is_some_and(|member| !member.is_learner && health.is_up(member));
-        let mut hosts = self.rollout.situation.members();
-        hosts.find(|(_, host, wanted)| host.found.is_ok() && serves(&wanted.peer_url)).map(|(number, ..)| number)
+        let hosts = self.rollout.situation.members().filter(|(_, host, _)| host.found.is_ok());
+        let members = hosts.filter_map(|(number, _, wanted)| Some((number, health.at(&wanted.peer_url)?)));
+        let serving = members.filter(|(_, member)| !member.is_learner && health.is_up(member));
+        serving.max_by_key(|(_, member)| leads(member)).map(|(number, _)| number)
     }
 }

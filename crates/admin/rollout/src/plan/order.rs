@@ -131,15 +131,9 @@ impl Plan {
 
     /// Starts a cluster that has no quorum, if its members can form one.
     pub(super) fn bring_up(&mut self, situation: &Situation, mut changes: Vec<Change>) {
-        for change in changes.extract_if(.., |change| situation.is_replica(&situation.hosts[change.host])) {
-            if situation.is_first_start() {
-                self.roles.push(RoleChange::Add(change));
-            } else if change.needs_start {
-                self.in_turn.push(change);
-            } else {
-                self.updates.extend(change.has_work().then_some(change));
-            }
-        }
+        let is_added =
+            |change: &mut Change| situation.is_first_start() && situation.is_replica(&situation.hosts[change.host]);
+        self.roles.extend(changes.extract_if(.., is_added).map(RoleChange::Add));
 
         let members = || situation.voters().map(|(_, host, _)| host);
         let voters = situation.health.as_ref().map_or(members().count(), Health::voters);
@@ -151,7 +145,8 @@ impl Plan {
             let asked = situation.health.as_ref().and_then(|health| health.at(&change.peer_url)?.observation.as_ref());
             change.was_ready && asked.is_none()
         };
-        let unknown = members().filter(|host| host.found.is_err()).count();
+        // Without a survey, the roles are only those that the operator has chosen, so any host may have a voter.
+        let unknown = situation.members().filter(|(_, host, _)| host.found.is_err()).count();
         let silent = changes.iter().filter(is_silent).count();
         let may_have_quorum = silent > 0 && (situation.is_local || silent + unknown > voters / 2);
 

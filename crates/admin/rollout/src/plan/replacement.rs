@@ -27,6 +27,8 @@ pub fn add(situation: &Situation, plan: &mut Plan) {
                 ));
             }
             (_, Ok(found)) => occupied(situation, number, found, plan),
+            // The restored cluster begins without its replicas, but their hosts may have voters of the old one.
+            (Role::Member(_), Err(_)) if is_skipped_old_host(situation, host) => unconfirmed.push(host),
             (Role::Member(_), Err(_)) => {}
         }
     }
@@ -40,6 +42,14 @@ pub fn add(situation: &Situation, plan: &mut Plan) {
         ));
     }
     plan.obstacles.extend(left_running(situation, &plan.stops));
+}
+
+fn is_skipped_old_host(situation: &Situation, host: &Host) -> bool {
+    let mut old = situation.replaced.iter().filter(|replaced| !replaced.is_rehearsal).flat_map(|it| &it.hosts);
+    situation.is_first_start()
+        && situation.is_replica(host)
+        && !situation.is_lost(host)
+        && old.any(|former| former.address == host.address)
 }
 
 /// A removed member exits by itself, but its unit would start it again at the next boot.

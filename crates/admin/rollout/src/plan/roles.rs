@@ -1,6 +1,7 @@
 //! Orders the steps that give the members the roles in `admin/roles.yaml`.
 
 use inspect::words::list;
+use proto::quoratepb::MemberSurvey;
 use provision::MemberRole;
 
 use super::outcome::{Plan, RoleChange};
@@ -32,14 +33,19 @@ pub fn add(situation: &Situation, health: &Health, plan: &mut Plan) {
 
     let current = health.members.iter().filter(|member| !member.is_replica).count();
     let target = current + promoted.len() - demoted.len();
-    if let Some(reason) = objection(situation, health, plan, &promoted, &demoted, target) {
+    if let Some(reason) = bad_size(current, target).or_else(|| objection(situation, health, plan, &promoted, &demoted))
+    {
         return plan.gaps.push(format!("no role changes, because {reason}"));
     }
 
-    if target.is_multiple_of(2) || target == 1 {
-        plan.notes.push(format!("the number of voters will be {target}, and should be 3, 5 or 7"));
-    }
     plan.roles.extend(interleave(&promoted, &demoted, current, target));
+}
+
+/// Half of an edit can give two sites equal votes, or leave a single voter.
+fn bad_size(current: usize, target: usize) -> Option<String> {
+    (target.is_multiple_of(2) || (target == 1 && current > 2)).then(|| {
+        format!("the number of voters would be {target}. Name 3, 5 or 7 in admin/roles.yaml, and all replicas")
+    })
 }
 
 fn objection(
@@ -48,18 +54,19 @@ fn objection(
     plan: &Plan,
     promoted: &[usize],
     demoted: &[usize],
-    target: usize,
 ) -> Option<String> {
-    if target == 0 {
-        return Some("no voter would be left. Name some in admin/roles.yaml".to_owned());
-    }
-
     let mut hosts = demoted.iter().map(|number| &situation.hosts[*number]);
     if let Some(host) = hosts.find(|host| host.wanted().is_some_and(|wanted| !wanted.rejoins())) {
         return Some(format!(
             "{} needs a new id as a replica. Set `auto-rejoin: true` in admin/common.yaml",
             host.name
         ));
+    }
+
+    let is_upgraded = |url: &String| plan.in_turn.iter().any(|change| change.peer_url == *url && change.has_program);
+    let is_older = |member: &&MemberSurvey| member.observation.as_ref().is_some_and(|it| !it.knows_replicas);
+    if let Some(member) = health.members.iter().filter(is_older).find(|it| !it.peer_urls.iter().any(is_upgraded)) {
+        return Some(format!("{} runs a build without replicas. Add --upgrade", member.name));
     }
 
     let is_started = |url: &String| plan.in_turn.iter().any(|change| change.peer_url == *url);
@@ -71,7 +78,7 @@ fn objection(
     let mut lacking = Vec::from_iter(down.chain(changing().filter(|host| host.found.is_err()).map(|host| &host.name)));
     lacking.sort();
     lacking.dedup();
-    (!lacking.is_empty()).then(|| format!("that needs {}. Bring that back, or remove it", list(&lacking)))
+    (!lacking.is_empty()).then(|| format!("the cluster lacks {}. Bring that back or remove it", list(&lacking)))
 }
 
 /// Alternates the two kinds of steps. The quorum then depends on the link between two sites only for a moment.

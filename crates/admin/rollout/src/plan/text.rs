@@ -33,6 +33,9 @@ pub fn steps(situation: &Situation, plan: &Plan) -> Vec<String> {
         plan.roles.iter().map(|it| format!("{}: {}", situation.hosts[it.host()].title(), it.describe(situation))),
     );
 
+    if plan.roles.iter().any(|step| !matches!(step, RoleChange::Add(_))) {
+        steps.push("Write the new voters into each file `endpoints` that names a voter".to_owned());
+    }
     for host in plan.settled.iter().map(|number| &situation.hosts[*number]) {
         steps.push(format!("Move the folder of the removed host {} to admin/removed", host.title()));
     }

@@ -31,6 +31,11 @@ impl Issuer {
         self.chain.extend(new.into_iter().chain(earlier).take(NOTICES_MAX));
         Ok(())
     }
+
+    /// Issues its certificates without notices from now on.
+    pub fn drop_notices(&mut self) {
+        self.chain.retain(|certificate| !is_notice(certificate));
+    }
 }
 
 fn is_notice(certificate: &CertificateDer<'_>) -> bool {

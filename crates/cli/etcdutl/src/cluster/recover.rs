@@ -81,15 +81,15 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
     let survivors = examine(&admin, matches, scratch.path())?;
 
     let has_voter = !added.is_empty() || survivors.hosts.iter().any(|host| !host.is_replica);
-    let (replicas, voters): (Vec<_>, Vec<_>) = survivors.hosts.iter().partition(|host| host.is_replica && has_voter);
-    let members: Vec<String> = voters.iter().map(|host| host.argument.clone()).chain(added).collect();
+    let voters = survivors.hosts.iter().filter(|host| !host.is_replica || !has_voter);
+    let members: Vec<String> = voters.map(|host| host.argument.clone()).chain(added).collect();
     if members.is_empty() {
         return Err(Failure::arguments(
             "no host is left; give the new members, such as m1=10.0.1.1 m2=10.0.1.2 m3=10.0.1.3",
         ));
     }
     let mut layout = Layout::new(Some(&admin), &members, &output, &warn).map_err(failure)?;
-    layout.keep_replicas(&Vec::from_iter(replicas.iter().map(|host| host.name.clone()))).map_err(failure)?;
+    layout.keep_replicas(&survivors.recovery.lost).map_err(failure)?;
     layout.recovery = Some(survivors.recovery.clone());
 
     let salvaged = salvage(&survivors, matches, scratch.path())?;

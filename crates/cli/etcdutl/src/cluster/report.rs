@@ -65,11 +65,20 @@ pub fn restored(
              running, restore with --rehearsal"
         }
     };
+    let add =
+        |host: &Host| format!("\n     etcdctl member add {} --replica --peer-urls={}", host.name, host.peer_url());
+    let replicas = match layout.replicas.iter().map(add).collect::<String>() {
+        commands if commands.is_empty() => commands,
+        commands => format!(
+            "\n\nThe replicas join when the cluster runs. Without apply, add each before its start:\n{commands}"
+        ),
+    };
+
     out::prose(&format!(
         "\nWrote {}. The cluster continues at revision {revision}.\n\
          Its folders have all data and give full access. Keep them private.\n{}\n\n\
          These folders replace the old cluster. {old_members}.\n\
-         From then on, use only the new folders, and load their admin/env in each shell.\n\n{}\n\n{clients}",
+         From then on, use only the new folders, and load their admin/env in each shell.\n\n{}{replicas}\n\n{clients}",
         output.display(),
         backup_advice(archive, output),
         start(output, hosts, folders),
@@ -193,7 +202,7 @@ pub fn removed_member(admin: &Admin, name: &str, members: usize) -> Result<()> {
     let replacement = match size_advice(members as u64) {
         Some(_) => format!(
             "Add a host with `etcdutl cluster add-member`, because the cluster now has {}.\n",
-            count(members as u64, "member")
+            count(members as u64, "voter")
         ),
         None => String::new(),
     };

@@ -1,5 +1,6 @@
 //! `cluster restore`: reads a backup, shows what it has, and writes the folders of a cluster with that data.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::Path;
@@ -78,6 +79,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut layout = Layout::new(admin.as_ref(), hosts, &output, &warn).map_err(failure)?;
     layout.is_rehearsal = REHEARSAL.is_on(matches);
     layout.check_addresses(&[]).map_err(failure)?;
+    if !layout.is_rehearsal {
+        layout.keep_replicas(&BTreeSet::new()).map_err(failure)?;
+    }
     let new_archive = layout.new_archive(source, flags::single(&ARCHIVE, matches)?.as_deref()).map_err(failure)?;
     let (recipients, is_unencrypted) = (archive_flags::recipients(matches)?, UNENCRYPTED.is_on(matches));
     layout.choose_encryption(source, new_archive.is_some(), recipients, is_unencrypted).map_err(failure)?;

@@ -20,6 +20,7 @@ fn survey(replicas: &[u64], up: &[u64]) -> Option<Health> {
         member.id = id(member.id);
         if let Some(observation) = &mut member.observation {
             observation.id = member.id;
+            observation.knows_replicas = true;
             observation.links = observation.links.iter().map(|(other, is_up)| (id(*other), *is_up)).collect();
         }
     }
@@ -83,7 +84,7 @@ fn a_move_alternates_its_steps_from_any_point_and_takes_the_leader_last() {
     assert_eq!(roles(&sites(&[1, 2, 3]).plan()), "");
     assert_eq!(roles(&sites(&[4, 5, 6]).plan()), "+4 -2 +5 -3 +6 -1");
     assert_eq!(roles(&sites(&[1, 2, 3, 4, 5]).plan()), "+4 +5");
-    assert_eq!(roles(&sites(&[4]).plan()), "-2 -3 +4 -1");
+    assert_eq!(roles(&sites(&[2, 3, 4]).plan()), "+4 -1");
 
     let mut situation = Situation { health: survey(&[5, 6], &[1, 2, 3, 4, 5, 6]), ..sites(&[4, 5, 6]) };
     assert_eq!(roles(&situation.plan()), "-2 +5 -3 +6 -1");
@@ -96,11 +97,14 @@ fn a_move_alternates_its_steps_from_any_point_and_takes_the_leader_last() {
 
 #[test]
 fn roles_change_completely_or_not_at_all() {
-    let spoilers: [super::Case<Situation>; 6] = [
-        (|it| it.switch_off(6), "that needs m6"),
-        (|it| it.health = survey(&[4, 5, 6], &[1, 2, 4, 5, 6]), "that needs m3"),
-        (|it| it.health = survey(&[4, 5, 6], &[1, 2, 3, 5, 6]), "that needs m4"),
-        (|it| *it = choosing(it.clone(), &[]), "no voter would be left"),
+    let spoilers: [super::Case<Situation>; 9] = [
+        (|it| it.health.as_mut().unwrap().members[0].observation.as_mut().unwrap().knows_replicas = false, "--upgrade"),
+        (|it| it.switch_off(6), "lacks m6"),
+        (|it| it.health = survey(&[4, 5, 6], &[1, 2, 4, 5, 6]), "lacks m3"),
+        (|it| it.health = survey(&[4, 5, 6], &[1, 2, 3, 5, 6]), "lacks m4"),
+        (|it| *it = choosing(it.clone(), &[]), "voters would be 0"),
+        (|it| *it = choosing(it.clone(), &[4]), "voters would be 1"),
+        (|it| it.roles.retain(|_, role| *role == MemberRole::Voter), "voters would be 6"),
         (|it| _ = it.roles.insert("m7".to_owned(), MemberRole::Voter), "\"m7\", which is no host"),
         (|it| *it = it.clone().with("auto-rejoin: false"), "auto-rejoin: true"),
     ];
@@ -125,11 +129,23 @@ fn no_program_that_would_promote_replicas_is_installed() {
 }
 
 #[test]
-fn a_restored_cluster_begins_without_its_replicas() {
+fn all_members_of_a_stopped_cluster_start_together_whatever_roles_are_chosen() {
+    let mut situation = Situation { health: None, ..sites(&[4, 5, 6]) };
+    (1..=6).for_each(|number| situation.found(number).facts.unit_status.state = UnitState::Stopped);
+    assert_eq!(numbers(&situation.plan().together), [1, 2, 3, 4, 5, 6]);
+
+    (1..=3).for_each(|number| situation.switch_off(number));
+    assert_eq!(numbers(&situation.plan().together), [4, 5, 6]);
+}
+
+#[test]
+fn a_restored_cluster_begins_without_a_replica_only_if_its_old_member_is_off() {
     let mut situation = choosing(restored(&[]), &[1]);
     [2, 3].into_iter().for_each(|number| situation.wanted(number).data_bytes = None);
     situation.switch_off(3);
+    situation.assert_refused("--lost 10.0.0.3");
 
+    situation.decisions.lost.push("m3".to_owned());
     let plan = situation.plan();
     assert_eq!((numbers(&plan.together), roles(&plan)), (vec![1], "new 2".to_owned()));
 }

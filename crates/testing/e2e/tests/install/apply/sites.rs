@@ -58,7 +58,7 @@ fn replicas_outlast_a_cut_link_and_take_over_from_a_lost_site() {
     site.under_load(|site| {
         set_link(site, State::Cut);
         poll(|| lags(site), |lags| lags.len() == 3 && !lags.contains(&0));
-        assert_contains(&site.admin(&guide(GUIDE, "If the link is cut")[0]), &["no leader (lag: "]);
+        assert_contains(&site.admin(&guide(GUIDE, "If the link is cut")[0]), &["not answering (lag: "]);
         assert_contains(&site.operator.run(&format!("{second} get /app/near --consistency=s")), &["write"]);
         site.refused(recover, &["has a quorum, and needs no recovery"]);
         set_link(site, State::Up);
@@ -109,7 +109,7 @@ fn a_planned_move_fails_no_write_and_continues_the_revisions() {
     let (edit, apply) = commands.trim_end().rsplit_once('\n').unwrap();
     site.admin(edit);
     site.host(23).run("systemctl stop etcd ssh");
-    site.refused(APPLY, &["no role changes, because that needs r3"]);
+    site.refused(APPLY, &["no role changes, because the cluster lacks r3"]);
     site.host(23).run("systemctl start ssh");
 
     assert_contains(&site.under_load(|site| site.admin(apply)), &["r3: started", "r3: has a vote", "m1: is a replica"]);
@@ -122,10 +122,9 @@ fn a_planned_move_fails_no_write_and_continues_the_revisions() {
     // A move back has ended between the removal of a voter and its addition as a replica.
     site.admin(
         "printf 'voters: m1,r2,r3\\nreplicas: r1,m2,m3\\n' >cluster/admin/roles.yaml
-        id() { etcdctl member list | grep \", $1,\" | cut -d, -f1; }
-        etcdctl member promote $(id m1); id r1 >r1.id",
+        etcdctl member promote m1",
     );
-    site.operator.retry(". cluster/admin/env; etcdctl member remove $(cat r1.id)");
+    site.operator.retry(". cluster/admin/env; etcdctl member remove r1");
     assert_contains(&site.admin(APPLY), &["r1 at 192.0.2.21: add it as a replica"]);
     assert_eq!(voters(&site, "cluster"), "m1 r2 r3");
     site.assert_applied("cluster");

@@ -3,6 +3,7 @@
 use super::members::{join, start};
 use super::{Setup, plan_member};
 use std::fs;
+use testkit::until;
 
 fn read(setup: &Setup, file: &str) -> String {
     fs::read_to_string(setup.path(&format!("cluster/{file}"))).expect("a file").trim().to_owned()
@@ -35,10 +36,14 @@ async fn the_folders_record_the_roles_and_an_application_keeps_the_replica_that_
     assert_eq!(read(&setup, "near/endpoints"), replica);
     assert!(read(&setup, "far/endpoints").contains(&voter) && !read(&setup, "far/endpoints").contains(&replica));
 
-    setup.admin("etcdctl snapshot save s.db; etcdutl cluster restore s.db --output new --yes").await;
+    // The roles decide, also if the operator works through a replica.
+    setup.page.run(&format!("echo {replica} >cluster/admin/endpoints")).await;
+    let output = setup.admin("etcdctl snapshot save s.db; etcdutl cluster restore s.db --output new --yes").await;
+    assert!(output.contains("etcdctl member add m2 --replica"), "{output}");
     setup.page.run("test -d new/m3/data; test ! -e new/m2/data; cmp new/near/endpoints cluster/near/endpoints").await;
     setup.page.run("cmp new/admin/roles.yaml cluster/admin/roles.yaml").await;
 
+    setup.page.run(&format!("echo {voter} >cluster/admin/endpoints")).await;
     let output = setup.admin("etcdutl cluster remove-member m2").await;
     assert!(output.contains("near/endpoints names no member"), "{output}");
     assert!(!read(&setup, "admin/roles.yaml").contains("m2"));
@@ -50,19 +55,27 @@ async fn a_member_stops_for_good_when_it_meets_the_cluster_that_has_replaced_its
     add(&mut setup, "--replica").await;
     setup.admin("etcdctl put key value; etcdctl snapshot save s.db").await;
 
-    // Only the host of the replica gets the restored cluster, so the voter still has its quorum.
+    // The restored cluster has the replica's host and a new one, so the old voter keeps its quorum.
     setup.cluster.members[1].crash();
-    let host = format!("m2=127.0.0.1:{}", setup.cluster.members[1].client_port);
-    setup.admin(&format!("etcdutl cluster restore s.db --output new --yes {host}")).await;
-    setup.admin("etcdctl put key later; rm -r hosts/m2; cp -r new/m2 hosts").await;
+    let reused = format!("m2=127.0.0.1:{}", setup.cluster.members[1].client_port);
+    let new = plan_member(&mut setup.cluster, "127.0.0.1");
+    setup.admin(&format!("etcdutl cluster restore s.db --output new --yes {reused} {new}")).await;
+    setup.page.run("rm -r hosts/m2; cp -r new/m2 new/m3 hosts").await;
+
+    // Half of it replaces nothing.
     setup.cluster.members[1].start();
+    let has_met = async || setup.admin("etcdctl doctor || true").await.contains("unknown authority").then_some(());
+    until("the old voter has met it", has_met).await;
+    setup.admin("etcdctl put key later").await;
+    setup.cluster.members[2].start();
 
     let old = &mut setup.cluster.members[0];
     old.logged("a restored cluster has replaced this one").await;
     assert!(old.ended().await.status.success());
-    assert_eq!(setup.try_as("../new/admin", "etcdctl get key").await.as_deref(), Ok("key\nvalue\n"));
+    let get = async || setup.try_as("../new/admin", "etcdctl get key").await.ok();
+    assert_eq!(until("the restored cluster serves", get).await, "key\nvalue\n");
 
-    setup.cluster.members[1].crash();
+    setup.cluster.crash_all();
     let old = &mut setup.cluster.members[0];
     old.start();
     old.logged("data/member/replaced").await;
@@ -71,5 +84,5 @@ async fn a_member_stops_for_good_when_it_meets_the_cluster_that_has_replaced_its
     fs::remove_file(old.data.join("member/replaced")).expect("the marker");
     old.start();
     let get = async || setup.try_as("admin", "etcdctl get key").await.ok();
-    assert_eq!(testkit::until("the old cluster serves again", get).await, "key\nlater\n");
+    assert_eq!(until("the old cluster serves again", get).await, "key\nlater\n");
 }
