@@ -110,7 +110,7 @@ mod tests {
         let expected = Roles::from(expected.map(|(name, role)| (name.to_owned(), role)));
 
         for text in [
-            "voters: a,B\nreplicas: 7",
+            "# To change the role of a member, move its name, and run: etcdutl cluster apply\nvoters: B,a\nreplicas: \"7\"\n",
             "Replicas: [7]\r\nVoters: [a, B] # Why.\r\n",
             "voters:\n- a\n- B\nreplicas: '7,'",
             "voters: a B\nreplicas: 7",

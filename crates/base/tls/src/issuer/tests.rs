@@ -136,3 +136,10 @@ fn only_the_generated_authority_itself_can_sign_a_notice() {
     assert!(stops(&second, &trusted) && !stops(&second, &second.root_pem()));
     assert!(stops(&successor(second), &trusted));
 }
+
+/// `etcdutl cluster restore` has written the chain, from folders with that authority.
+#[test]
+fn the_first_format_of_a_notice_is_recognised() {
+    let roots = Roots::from_pem(include_bytes!("../../testdata/replaced-ca.pem")).unwrap();
+    assert!(has_notice(&certificates(include_bytes!("../../testdata/restored-chain.pem")), &roots));
+}
