@@ -82,7 +82,7 @@ impl Rollout<'_> {
                 self.copy_data(number, &copy)?;
 
                 let read = offline::freshest(std::slice::from_ref(&copy), None).map(|mut all| all.remove(0));
-                let position = read.as_ref().ok().map(|it| (it.last_term, it.last_index));
+                let position = offline::last_entry(&copy, None).ok();
                 found.recovery.survivors.insert(host.address.clone(), position);
                 found.cluster_id = found.cluster_id.or(read.as_ref().ok().map(|it| it.identity.cluster_id));
                 survivor.description = read.map_or("has damaged data".to_owned(), |it| {

@@ -6,7 +6,7 @@
 //! this JSON must not change, and a new field of an answer must be optional.
 
 use std::collections::BTreeSet;
-use std::io::{self, BufRead, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,6 +24,8 @@ pub const HEARTBEAT: Duration = Duration::from_secs(5);
 /// After this time without any input, a host gives its lock up. `ssh` has ended by then.
 pub const SILENCE_MAX: Duration = Duration::from_secs(45);
 const LINE_BYTES_MAX: u64 = 64 << 20;
+/// Each smaller piece would wake the process at the other end of the pipe.
+const COPY_BYTES: usize = 256 << 10;
 
 /// Each variant names its answer, unless that is `()`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -344,7 +346,7 @@ pub fn read_line(input: &mut dyn BufRead) -> io::Result<String> {
 
 /// Copies exactly this many bytes.
 pub fn copy(input: &mut dyn Read, output: &mut dyn Write, bytes: u64) -> io::Result<()> {
-    if io::copy(&mut input.take(bytes), output)? < bytes {
+    if io::copy(&mut BufReader::with_capacity(COPY_BYTES, input.take(bytes)), output)? < bytes {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     output.flush()

@@ -5,16 +5,18 @@
 
 use std::path::{Path, PathBuf};
 
-use disk::OsDisk;
+use disk::{OsDisk, Overlay};
+use member::boot::tail;
 use member::history::{Lineage, StoredHistory, saved};
-use member::ids::Term;
+use member::ids::{Index, Term};
+use member::log::Recovered;
 use member::migration;
 use store::lineage::FOUNDING_TERM;
 use store::revision::FIRST_REVISION;
 use store::snapshot;
 
 use crate::identity::Identity;
-use crate::location::{Defects, Location, LockTimeout, Logs, open_image, read_logs};
+use crate::location::{Defects, Location, LockTimeout, Logs, lock_store, open_image, read_logs};
 use crate::{Error, histories};
 
 /// The log position and state of a data directory.
@@ -64,6 +66,21 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
     Ok(survivors)
 }
 
+/// The term and the index of the last entry in the write-ahead log of Quorate. This does not read the store.
+///
+/// # Errors
+/// If the directory is in use, or that log cannot be read.
+pub fn last_entry(dir: &Path, lock_timeout: LockTimeout) -> Result<(u64, u64), Error> {
+    let (disk, _locks) = lock_store(dir, lock_timeout)?;
+    let (recovered, _) = tail::read_log(&Overlay::new(&disk)).map_err(|fault| Error::of_member(dir, fault))?;
+    let (index, term) = end_of(&recovered);
+    Ok((term.0, index.0))
+}
+
+fn end_of(log: &Recovered) -> (Index, Term) {
+    log.entries.last().map_or(log.base, |entry| (entry.index, entry.term))
+}
+
 /// Refuses directories of different clusters.
 fn check_one_cluster(found: &[(Survivor, StoredHistory)]) -> Result<(), Error> {
     let differs = |pair: &&[(Survivor, StoredHistory)]| pair[0].0.identity.cluster_id != pair[1].0.identity.cluster_id;
@@ -97,8 +114,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, StoredHi
             let Logs { locked, recovered, defects, .. } = read_logs(&root, lock_timeout)?;
             let view = locked.store.view();
 
-            let (last_index, last_term) =
-                recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
+            let (last_index, last_term) = end_of(&recovered);
             let survivor = Survivor {
                 dir: dir.to_owned(),
                 identity: recovered.identity.into(),

@@ -49,7 +49,7 @@ pub use dry_run::{DryRun, Space, dry_run};
 pub use error::Error;
 pub use export::{Exported, Summary, export};
 pub use file::Backup;
-pub use freshest::{Survivor, freshest};
+pub use freshest::{Survivor, freshest, last_entry};
 pub use guard::check_guard;
 pub use hash_kv::hash_kv;
 pub use hidden_nodes::hidden_v2_nodes;

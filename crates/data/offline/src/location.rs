@@ -195,7 +195,7 @@ fn lock_and_open<D: Disk>(
     Ok(Locked { store, _writer, _locks })
 }
 
-fn lock_store(dir: &Path, lock_timeout: LockTimeout) -> Result<(OsDisk, Vec<DirectoryLock>), Error> {
+pub(crate) fn lock_store(dir: &Path, lock_timeout: LockTimeout) -> Result<(OsDisk, Vec<DirectoryLock>), Error> {
     crate::guard::check_links(dir)?;
     let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
     let mut locks = vec![wait_for_lock(dir, lock_timeout, || disk.lock_directory(""))?];

@@ -53,8 +53,7 @@ pub fn sync_staged(location: &Path) -> Result<()> {
 }
 
 pub fn position(location: &Path) -> Position {
-    let found = offline::freshest(&[facts::data_directory(location)], Some(LOCK_TIMEOUT)).ok()?;
-    Some((found[0].last_term, found[0].last_index))
+    offline::last_entry(&facts::data_directory(location), Some(LOCK_TIMEOUT)).ok()
 }
 
 /// The two logs and the markers beside them. The copies that a member keeps are not listed.
