@@ -4,18 +4,19 @@ use super::Site;
 use std::fs;
 
 /// Stands in for `ssh`. It kills the command when the hosts have taken as many steps as `steps` says: a request
-/// without a result, or the start of a member after one.
+/// without a result, or the start of a member after one. Hosts can answer at the same time, so each step appends a line
+/// to `taken`.
 const SSH: &str = r#"#!/bin/sh
 /usr/bin/ssh "$@" | while IFS= read -r line; do
     case $last:$line in
-    *:'{"Ok":null}' | null:*'"invocation"'*'"state"'*) echo $(($(cat steps) - 1)) >steps ;;
+    *:'{"Ok":null}' | null:*'"invocation"'*'"state"'*) echo >>taken ;;
     esac
     case $line in
     '{"Ok":null}') last=null ;;
     '{"Ok":['*) ;;
     *) last=other ;;
     esac
-    [ "$(cat steps)" != 0 ] || { kill -9 $PPID; exit; }
+    [ "$(wc -l <taken)" -lt "$(cat steps)" ] || { kill -9 $PPID; exit; }
     printf '%s\n' "$line"
 done"#;
 /// The answers to the locks and the checks of three hosts.
@@ -25,11 +26,13 @@ const STEPS_MAX: usize = 100;
 /// Runs `apply` with these arguments. Returns whether it was killed.
 fn is_killed(site: &Site, arguments: &str, steps: usize) -> bool {
     fs::write(site.operator.path("/root/ssh"), SSH).unwrap();
-    let script = format!("chmod +x ssh; echo {steps} >steps; PATH=/root:$PATH etcdutl cluster apply --yes {arguments}");
+    let script = format!(
+        "chmod +x ssh; echo {steps} >steps; : >taken; PATH=/root:$PATH etcdutl cluster apply --yes {arguments}"
+    );
     let output = site.operator.try_run(&script);
     site.await_unlocked();
 
-    let was_reached = site.operator.run("cat steps") == "0\n";
+    let was_reached = site.operator.run("cat taken").len() >= steps;
     assert!(was_reached || output.status.success(), "after {steps} steps: {output:?}");
     was_reached
 }
