@@ -134,7 +134,8 @@ impl<'a> Rollout<'a> {
     /// shows no progress. The lost hosts are tried meanwhile, because each takes until its timeout.
     fn open_links(&mut self) -> Result<()> {
         let destinations = &self.operator.as_ref().expect("only an operator uses ssh").destinations;
-        let (situation, payloads) = (&self.situation, &self.payloads);
+        let situation = &self.situation;
+        let payloads = &self.payloads;
         let open = |host: &Host| {
             // A removed host may have a successor at its address.
             let is_taken = situation.members().any(|(_, other, _)| other.address == host.address);

@@ -41,7 +41,8 @@ pub fn in_front_of<T>(
     program: &Path,
     work: &mut dyn FnMut(&Endpoint, u32) -> Result<T>,
 ) -> Result<T> {
-    let (ports, endpoints) = (Ports::reserve(), [cluster.endpoint(index).address.clone()]);
+    let ports = Ports::reserve();
+    let endpoints = [cluster.endpoint(index).address.clone()];
     let proxy = Member::proxy("grpc-proxy", program.to_owned(), &cluster.directory, ports.port(0), &endpoints);
     let pid = started::spawn(&mut proxy.command(), &proxy.log)?;
 

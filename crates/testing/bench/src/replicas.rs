@@ -43,7 +43,8 @@ type Figures = (&'static str, [f64; 2]);
 /// Runs all rounds, and prints a table for the puts and one for the watchers.
 pub fn run(settings: &Settings) -> Result<bool> {
     let origin = Origin::of(settings.programs.iter().map(|(side, program)| (*side, program.as_path())))?;
-    let (mut puts, mut watchers) = (Vec::new(), Vec::new());
+    let mut puts = Vec::new();
+    let mut watchers = Vec::new();
 
     for (side, program) in settings.programs.iter().cycle().take(settings.rounds * settings.programs.len()) {
         eprintln!("measuring {}", program.display());
@@ -139,7 +140,8 @@ impl Round<'_> {
         let seconds = || (0..VOTERS).filter_map(|index| machine::process_seconds(cluster.pid(index))).sum::<f64>();
         cluster.settle();
 
-        let (seconds_before, revision_before) = (seconds(), cluster::revision(endpoint)?);
+        let seconds_before = seconds();
+        let revision_before = cluster::revision(endpoint)?;
         let outcome = proxy::watch(endpoint, &self.keyspace, self.settings.measured)?;
         let spent = seconds() - seconds_before;
         Ok([outcome.rate(), spent * 1e3 / (cluster::revision(endpoint)? - revision_before) as f64])

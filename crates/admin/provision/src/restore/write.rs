@@ -121,9 +121,11 @@ impl Layout<'_> {
     }
 
     fn write_admin(&self, backup: &Backup<'_>) -> Result<Admin> {
-        let (path, urls) = (self.output.join("admin"), self.hosts.iter().map(Host::client_url).collect::<Vec<_>>());
+        let path = self.output.join("admin");
+        let urls = Vec::from_iter(self.hosts.iter().map(Host::client_url));
         // A rehearsal gets authorities of its own, so that its keys open nothing in the original.
-        let Some(old) = self.admin.filter(|_| !self.is_rehearsal) else {
+        let kept = if self.is_rehearsal { None } else { self.admin };
+        let Some(old) = kept else {
             let choices = Choices { archive: backup.archive.clone(), ..Choices::default() };
             let default = || Settings::parse(&path.join("common.yaml"), texts::common(&backup.token, &choices));
             let common = restored(self.admin.map_or_else(default, Admin::common)?, backup)?;
@@ -200,7 +202,8 @@ impl Layout<'_> {
         if self.is_rehearsal {
             return Ok(());
         }
-        let (urls, ledger) = (admin.endpoints()?, admin.ledger()?);
+        let urls = admin.endpoints()?;
+        let ledger = admin.ledger()?;
         let replicas = Vec::from_iter(self.replicas.iter().map(Host::client_url));
         for Folder { path, holder, .. } in self.folders.iter().filter(|it| it.is_client() && it.path != old.path) {
             if ledger.is_revoked(holder) {

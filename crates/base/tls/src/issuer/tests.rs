@@ -121,7 +121,8 @@ fn only_the_generated_authority_itself_can_sign_a_notice() {
         new
     };
     let stops = |new: &Issuer, trusted: &str| {
-        let (pair, subject) = (pair(directory.path(), "a"), Subject { hosts: vec!["m1.test".to_owned()], ..subject() });
+        let pair = pair(directory.path(), "a");
+        let subject = Subject { hosts: vec!["m1.test".to_owned()], ..subject() };
         host(new).issue(&pair, &subject, SystemTime::now()).unwrap();
         assert!(is_trusted(&pair, &new.root_pem()) && !new.has_predecessor());
         has_notice(&pair.read().unwrap().0[1..], &Roots::from_pem(trusted.as_bytes()).unwrap())
