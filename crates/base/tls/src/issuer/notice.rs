@@ -38,7 +38,7 @@ impl Issuer {
     }
 }
 
-fn is_notice(certificate: &CertificateDer<'_>) -> bool {
+pub(super) fn is_notice(certificate: &CertificateDer<'_>) -> bool {
     CertificateInfo::of(certificate).is_ok_and(|info| info.common_name == NAME)
 }
 

@@ -1,5 +1,6 @@
 //! How an authority relates to its predecessors, and to a file of trusted authorities.
 
+use super::notice::is_notice;
 use super::{Issuer, certificates, encode, generated_name, issued_at, key_id, unix_time};
 use crate::holder::parsed;
 use crate::verify::{self, Roots, Usage};
@@ -52,7 +53,9 @@ impl Issuer {
     /// without all authorities through which `predecessors` are trusted, such as the root above an intermediate.
     pub fn retire(&mut self, predecessors: &[Issuer], trusted: &[u8]) -> String {
         if self.has_predecessor() && self.is_generated() {
-            self.chain.truncate(1);
+            // A member of a replaced cluster may return after any number of rotations.
+            let links = self.chain.split_off(1);
+            self.chain.extend(links.into_iter().filter(is_notice));
         }
         let trusted = certificates(trusted);
         let is_old = |it| self.is_other_generation(it) || predecessors.iter().any(|old| old.leads_to(it, &trusted));

@@ -135,6 +135,10 @@ fn only_the_generated_authority_itself_can_sign_a_notice() {
 
     let second = successor(first);
     assert!(stops(&second, &trusted) && !stops(&second, &second.root_pem()));
+
+    let mut rotated = authority(Some(&second));
+    rotated.retire(&[], b"");
+    assert!(stops(&rotated, &trusted), "a rotation keeps the notice");
     assert!(stops(&successor(second), &trusted));
 }
 
