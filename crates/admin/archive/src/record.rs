@@ -176,6 +176,7 @@ mod tests {
     fn a_token_is_new_and_names_its_origin() {
         for parent in [0xab, 0xcd].map(|founder| Parent { cluster: 0xab, revision: 17, founder }) {
             assert_eq!(Parent::of(&parent.new_token()), Some(parent));
+            assert_eq!(Parent::of(&syntax::token::replacing(&parent.new_token(), &[0xef])), Some(parent));
             assert_ne!(parent.new_token(), parent.new_token());
         }
     }

@@ -41,6 +41,8 @@ pub struct Backup<'a> {
     state: &'a Restored,
     /// A cluster token that was never used. A forgotten member of an earlier cluster then has another cluster id.
     token: String,
+    /// The id of a member of each cluster that must stop when it meets the new one.
+    replaced: Vec<u64>,
     /// A new location for the archive.
     archive: Option<String>,
     /// The recipients of the new archive, unless the old folders have their own.
@@ -188,9 +190,7 @@ impl<'a> Layout<'a> {
 
         let mut urls = recorded.to_vec();
         urls.extend(self.admin.and_then(|admin| admin.endpoints().ok()).unwrap_or_default());
-        for (_, text) in configurations(&self.folders) {
-            urls.extend(client_urls(text).chain(peer_urls(text).split(',')).map(str::to_owned));
-        }
+        urls.extend(self.old_urls());
         rehearsal::check_hosts(&self.hosts, &urls)
     }
 
@@ -252,15 +252,39 @@ impl<'a> Layout<'a> {
             self.compare_archiving(source, state, warn);
         }
 
+        let replaced = self.replaced_members(state);
         Backup {
             state,
-            token: state.parent.new_token(),
+            token: syntax::token::replacing(&state.parent.new_token(), &replaced),
+            replaced,
             archive,
             recipients: [&state.recipients[..], &self.recipients].concat(),
             needs_cloud_credentials: credentials == Credentials::Cloud && self.admin.is_none(),
             is_rehearsal: self.is_rehearsal,
             later: Ledger::default(),
         }
+    }
+
+    /// A member of the cluster in the old folders, and of each that it has replaced.
+    fn replaced_members(&self, state: &Restored) -> Vec<u64> {
+        let Some(admin) = self.admin else { return Vec::new() };
+        if self.is_rehearsal {
+            return Vec::new();
+        }
+
+        // A cluster for tests may get the backup of production, and one of its former hosts.
+        let old_urls = self.old_urls();
+        let known = state.urls.iter().filter(|url| old_urls.contains(url)).count();
+        let is_own = self.recovery.is_some() || 2 * known > state.urls.len();
+
+        let latest = if is_own { state.member_id } else { None };
+        latest.into_iter().chain(admin.common().iter().flat_map(Settings::replaced_members)).collect()
+    }
+
+    /// The URLs of both ports of the members in the old folders.
+    fn old_urls(&self) -> Vec<String> {
+        let texts = configurations(&self.folders).map(|(_, text)| text);
+        texts.flat_map(|text| client_urls(text).chain(peer_urls(text).split(','))).map(str::to_owned).collect()
     }
 
     /// Warns if the restored cluster will be archived in another way than `source` was.

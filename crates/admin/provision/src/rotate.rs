@@ -202,7 +202,7 @@ fn successor(
 ) -> Result<Issuer> {
     let old = admin.issuer(port)?;
     let generate = |old| Issuer::generate(&issuer_file(&admin.path, port), &authority_name(port), old);
-    let new = match given {
+    let mut new = match given {
         Some(new) => new,
         None if port == Port::Client && !old.is_generated() && checks != Checks::Skipped => {
             let reason =
@@ -211,6 +211,9 @@ fn successor(
         }
         None => generate(Some(&old))?,
     };
+    if port == Port::Peer {
+        new.add_missing_notices(&old, &admin.common()?.replaced_members())?;
+    }
 
     if admin.previous(port).iter().chain([&old]).any(|it| it.is_trusted(new.added_to(b"").as_bytes())) {
         let reason = "old certificates would be valid for the new authority. It needs a new key, and must not be above an old one";

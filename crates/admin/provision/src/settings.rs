@@ -80,6 +80,11 @@ impl Settings {
         self.values.get(name)?.1.as_deref()
     }
 
+    /// A member of each cluster that the one with these settings has replaced.
+    pub(crate) fn replaced_members(&self) -> Vec<u64> {
+        syntax::token::replaced_members(self.get("initial-cluster-token").unwrap_or_default())
+    }
+
     /// Whether the setting has any value but null.
     pub fn has(&self, name: &str) -> bool {
         self.values.get(name).is_some_and(|(value, _)| !value.is_null())

@@ -8,6 +8,7 @@ pub mod go;
 pub mod member_list;
 mod shell;
 pub mod text;
+pub mod token;
 pub mod url;
 pub mod version;
 

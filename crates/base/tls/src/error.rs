@@ -1,6 +1,7 @@
 //! Handshake errors. The messages name the cause and the side that must fix it. They begin with the words of Go and
 //! etcd, because runbooks search for those.
 
+use crate::issuer::Notice;
 use crate::verify::Refusal;
 use rustls::{AlertDescription, PeerMisbehaved};
 use std::error::Error;
@@ -57,10 +58,12 @@ pub fn is_mismatch(error: &(dyn Error + 'static)) -> bool {
     }
 }
 
-/// Whether a handshake has failed with [`Refusal::Replaced`].
-pub fn is_replaced(error: &io::Error) -> bool {
-    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-    matches!(inner, Some(HandshakeError::Refused(Refusal::Replaced)))
+/// The notices of a handshake that has failed with [`Refusal::Restored`].
+pub fn notices(error: &io::Error) -> Vec<Notice> {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(HandshakeError::Refused(Refusal::Restored { notices })) => notices.clone(),
+        _ => Vec::new(),
+    }
 }
 
 /// Which certificate has made a connection fail.

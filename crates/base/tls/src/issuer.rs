@@ -11,7 +11,8 @@ mod rotation;
 mod signing;
 
 pub use hosts::{HostIssuer, LOOPBACK, host_name, is_below};
-pub(crate) use notice::has_notice;
+pub use notice::Notice;
+pub(crate) use notice::notices;
 pub(crate) use parameters::{authority_parameters, leaf_parameters};
 pub use rotation::{authority_ids, issue_time, only_certificates};
 

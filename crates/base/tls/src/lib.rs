@@ -36,14 +36,14 @@ pub mod verify;
 
 pub use authority::Authority;
 pub use client::{Client, ClientSettings};
-pub use error::{CertificateProblem, HandshakeError, Rejected, is_mismatch, is_replaced};
+pub use error::{CertificateProblem, HandshakeError, Rejected, is_mismatch, notices};
 pub use handshakes::Handshakes;
 pub use hello::{DIAGNOSIS, offers_only_http2};
 pub use holder::{Holder, HolderKind, Remote};
 pub use identity::{Expiry, Pair};
 pub use issuer::{
-    HostIssuer, ISSUED_LIFETIMES, Issued, Issuer, LOOPBACK, Subject, authority_ids, host_name, is_below, issue_time,
-    only_certificates,
+    HostIssuer, ISSUED_LIFETIMES, Issued, Issuer, LOOPBACK, Notice, Subject, authority_ids, host_name, is_below,
+    issue_time, only_certificates,
 };
 pub use key_block::KeyBlock;
 pub use ledger::{HOLDER_ROLE, LEDGER_FILE, Ledger};

@@ -3,7 +3,7 @@
 use crate::files::{self, CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
 use crate::holder::Remote;
 use crate::identity::Expiry;
-use crate::issuer::has_notice;
+use crate::issuer::notices;
 use crate::pem;
 use crate::presented::Presented;
 use crate::protocol::Version;
@@ -261,8 +261,12 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, Error> {
         if let Some(trusted) = &self.trusted {
             let path = trusted.check(leaf, intermediates, Usage::Server, now);
-            if path.is_err() && trusted.file().is_some_and(|file| has_notice(intermediates, &file.roots)) {
-                return Err(self.reject(Refusal::Replaced));
+            if path.is_err()
+                && let Some(file) = trusted.file()
+                && let notices = notices(intermediates, &file.roots)
+                && !notices.is_empty()
+            {
+                return Err(self.reject(Refusal::Restored { notices }));
             }
 
             let checked = path.and_then(|path| self.check_holder(&path)).and_then(|()| match &self.name {

@@ -32,8 +32,8 @@ pub enum RequestError {
         reason: String,
         /// See [`tls::is_mismatch`].
         is_tls_mismatch: bool,
-        /// See [`tls::is_replaced`].
-        is_replaced: bool,
+        /// See [`tls::notices`].
+        notices: Vec<tls::Notice>,
     },
     /// The connection was lost, or the response is invalid.
     #[error("request to {url} failed: {reason}")]
@@ -54,7 +54,7 @@ impl RequestError {
             url: url.to_owned(),
             reason: reason.to_string(),
             is_tls_mismatch: false,
-            is_replaced: false,
+            notices: Vec::new(),
         }
     }
 
@@ -71,8 +71,8 @@ impl RequestError {
 
     fn of_dial(url: &str, error: &std::io::Error) -> Self {
         let is_tls_mismatch = tls::is_mismatch(error);
-        let is_replaced = tls::is_replaced(error);
-        RequestError::Unreachable { url: url.to_owned(), reason: error.to_string(), is_tls_mismatch, is_replaced }
+        let notices = tls::notices(error);
+        RequestError::Unreachable { url: url.to_owned(), reason: error.to_string(), is_tls_mismatch, notices }
     }
 
     /// The error's text without the URL.

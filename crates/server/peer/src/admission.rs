@@ -92,6 +92,7 @@ impl Refusal {
 pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
     let mut response = check_cluster(transport, request).unwrap_or_else(|| stream_reply(transport, path, request));
     set(response.headers_mut(), "x-server-version", version::SERVER);
+    headers::set_replaced(response.headers_mut(), transport.local.predecessors());
 
     // A peer without an origin may be apart only because this member has missed its first start.
     let lacks_origin = |summary: HistorySummary| !summary.lineage.has_origin();

@@ -22,6 +22,9 @@ const VERSIONS_HEADER: &str = "x-quorate-versions";
 /// In the response that opens a stream: a number that differs at each start of the sender.
 pub(super) const PROCESS_HEADER: &str = "x-quorate-process";
 
+/// In the response to a request for a stream: a member of each cluster that the sender's has replaced, as `id,…`.
+const REPLACES_HEADER: &str = "x-quorate-replaces";
+
 /// The [`HistorySummary`] of the sender. It is in the requests that carry raft's messages or ask for the hash chain, in
 /// their responses, and in that with the member list.
 const SUMMARY_HEADER: &str = "x-quorate-history";
@@ -63,6 +66,17 @@ pub(super) fn set_identity(headers: &mut HeaderMap, identity: &Identity) {
     set(headers, "x-peerurls", &identity.peer_urls.join(","));
     set(headers, BOUND_TERM_HEADER, "1");
     set(headers, AUTH_HEADER, "1");
+}
+
+pub(super) fn set_replaced(headers: &mut HeaderMap, ids: &[u64]) {
+    if !ids.is_empty() {
+        set(headers, REPLACES_HEADER, &Vec::from_iter(ids.iter().copied().map(hex)).join(","));
+    }
+}
+
+/// The ids that [`set_replaced`] has set.
+pub(super) fn replaced(headers: &HeaderMap) -> impl Iterator<Item = u64> {
+    header(headers, REPLACES_HEADER).unwrap_or_default().split(',').filter_map(|id| u64::from_str_radix(id, 16).ok())
 }
 
 /// Sets [`VERSIONS_HEADER`].

@@ -49,6 +49,10 @@ pub trait Local: Send + Sync + 'static {
     fn removed(&self, by: MemberId);
     /// The process at the URL of member `id` proves that its cluster has replaced this one. Must not block.
     fn replaced(&self, _id: MemberId) {}
+    /// The id of a member of each cluster that this one has replaced, and that must stop.
+    fn predecessors(&self) -> &[u64] {
+        &[]
+    }
     /// During this member's first start, the peer at `url` reports that it has run before. Its data is lost, so it must
     /// exit.
     fn has_run(&self, url: &str, me: store::roster::Member);

@@ -18,6 +18,7 @@ use super::membership::FetchError;
 use super::remote::{LinkError, Remote, count};
 use super::transport::Transport;
 use super::{headers, other_histories, overdue, refusals};
+use member::ids::MemberId;
 use net::http_client::{self, Connection, RequestError};
 
 /// Why a stream was not opened, or ended.
@@ -102,7 +103,9 @@ async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: S
                 transport.local.removed(remote.id);
                 remote.deactivate("dial", &failure);
             }
-            StreamError::Request(RequestError::Unreachable { is_replaced: true, .. }) => {
+            StreamError::Request(RequestError::Unreachable { ref notices, .. })
+                if notices.iter().any(|notice| notice.member().is_none_or(|id| has_had(&transport, id))) =>
+            {
                 transport.local.replaced(remote.id);
                 remote.deactivate("dial", &failure);
             }
@@ -112,6 +115,12 @@ async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: S
         drop(transport);
         tokio::time::sleep_until(due).await;
     }
+}
+
+/// Whether this cluster has or had a member with this id. A restored cluster begins with new ids, and no removed ones.
+fn has_had(transport: &Transport, id: u64) -> bool {
+    let id = MemberId(id);
+    id == transport.identity.member_id || transport.member(id).is_some() || transport.local.is_removed(id)
 }
 
 /// Opens the stream. After a failure, the next attempt uses the peer's next URL.
@@ -152,6 +161,10 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
         StatusCode::NOT_FOUND => Err(StreamError::NotFound(remote.id.hex(), transport.identity.member_id.hex())),
         StatusCode::PRECONDITION_FAILED => {
             let (_, headers, body) = http_client::read_response(url, response).await?;
+            if headers::replaced(&headers).any(|id| has_had(transport, id)) {
+                transport.local.replaced(remote.id);
+            }
+
             let reason = String::from_utf8_lossy(&body).trim().to_owned();
             if remote.log_refusal(&reason) && reason == refusals::CLUSTER_MISMATCH {
                 refusals::log_other_cluster(transport, remote.id, &headers);

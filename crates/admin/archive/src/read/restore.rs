@@ -45,6 +45,8 @@ pub struct Restored {
     pub recipients: Vec<String>,
     /// The URLs of the members that the cluster had.
     pub urls: Vec<String>,
+    /// The id of one of them. It identifies the cluster also in a snapshot file, which lacks the cluster's id.
+    pub member_id: Option<u64>,
     /// The revision of the users and roles.
     pub auth_revision: u64,
 }
@@ -118,6 +120,7 @@ impl Archive {
             retain,
             recipients,
             urls: rows.urls(),
+            member_id: rows.member_id(),
             auth_revision: rows.metadata().auth.revision(),
         })
     }

@@ -57,6 +57,11 @@ impl Rows {
         self.metadata().roster.members().flat_map(|it| it.peer_urls.iter().chain(&it.client_urls)).cloned().collect()
     }
 
+    /// The id of one of the members.
+    pub fn member_id(&self) -> Option<u64> {
+        self.metadata().roster.members().next().map(|member| member.id.0)
+    }
+
     /// The metadata of the snapshot.
     pub fn metadata(&self) -> &Metadata {
         &self.metadata

@@ -89,6 +89,7 @@ impl Source {
             store::roster::identity::cluster_id(&rows.metadata().roster.members().map(|it| it.id).collect::<Vec<_>>());
         let (revision, leases) = (rows.revision, rows.metadata().leases.len() as u64);
         let (urls, auth_revision) = (rows.urls(), rows.metadata().auth.revision());
+        let member_id = rows.member_id();
         let keys = blocking(move || Layout::of(&rows, revision, revision)).await?.keys;
         let (point, bump_revision) = (Point { revision, ..Point::default() }, offline::BUMP_MARGIN);
         let (parent, retain, recipients) =
@@ -104,6 +105,7 @@ impl Source {
                 retain,
                 recipients,
                 urls,
+                member_id,
                 auth_revision,
             },
             None,

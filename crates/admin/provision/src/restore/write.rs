@@ -164,7 +164,7 @@ impl Layout<'_> {
             let mut issuer = Issuer::generate(&issuer_file(&path, Port::Peer), &authority_name(Port::Peer), None)?;
             let mut replaced = old.retiring(Port::Peer)?;
             replaced.insert(0, old.issuer(Port::Peer)?);
-            issuer.add_notices(&replaced)?;
+            issuer.add_notices(&replaced, &backup.replaced)?;
             write_authority(&path, Port::Peer, &issuer, &issuer.added_to(b""))?;
             admin.record(Ledger::forget_hosts)?;
         }

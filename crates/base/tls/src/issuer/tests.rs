@@ -117,7 +117,7 @@ fn only_the_generated_authority_itself_can_sign_a_notice() {
     let host = |issuer: &Issuer| issuer.for_host(&holder, &names, &BTreeSet::new(), HostIssuer::Peer, DAY).unwrap();
     let successor = |old: Issuer| {
         let mut new = authority(None);
-        new.add_notices(&[old]).unwrap();
+        new.add_notices(&[old], &[]).unwrap();
         new
     };
     let stops = |new: &Issuer, trusted: &str| {
@@ -125,7 +125,7 @@ fn only_the_generated_authority_itself_can_sign_a_notice() {
         let subject = Subject { hosts: vec!["m1.test".to_owned()], ..subject() };
         host(new).issue(&pair, &subject, SystemTime::now()).unwrap();
         assert!(is_trusted(&pair, &new.root_pem()) && !new.has_predecessor());
-        has_notice(&pair.read().unwrap().0[1..], &Roots::from_pem(trusted.as_bytes()).unwrap())
+        notices(&pair.read().unwrap().0[1..], &Roots::from_pem(trusted.as_bytes()).unwrap()) == [Notice::OwnCluster]
     };
 
     let first = authority(None);
@@ -142,9 +142,31 @@ fn only_the_generated_authority_itself_can_sign_a_notice() {
     assert!(stops(&successor(second), &trusted));
 }
 
+#[test]
+fn an_authority_that_may_serve_other_clusters_names_the_replaced_one() {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut parameters = rcgen::CertificateParams::default();
+    parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let trusted = parameters.self_signed(&key).unwrap().pem();
+    let old = [Issuer::among(Path::new("issuer.pem"), &trusted, &key.serialize_pem()).unwrap()];
+    let roots = Roots::from_pem(trusted.as_bytes()).unwrap();
+    let shown = |member_ids: &[u64]| {
+        let mut new = authority(None);
+        new.add_notices(&old, member_ids).unwrap();
+        notices(&new.chain, &roots)
+    };
+
+    assert_eq!(shown(&[]), []);
+    assert_eq!(shown(&[0xab, 0xcd]), [0xab, 0xcd].map(Notice::ClusterOf));
+
+    let unnamed = leaf_parameters("this cluster is replaced", &[], SystemTime::now(), DAY).unwrap();
+    assert_eq!(notices(&[old[0].certify(&unnamed, &key).unwrap()], &roots), []);
+}
+
 /// `etcdutl cluster restore` has written the chain, from folders with that authority.
 #[test]
 fn the_first_format_of_a_notice_is_recognised() {
     let roots = Roots::from_pem(include_bytes!("../../testdata/replaced-ca.pem")).unwrap();
-    assert!(has_notice(&certificates(include_bytes!("../../testdata/restored-chain.pem")), &roots));
+    let chain = certificates(include_bytes!("../../testdata/restored-chain.pem"));
+    assert_eq!(notices(&chain, &roots), [Notice::OwnCluster]);
 }

@@ -8,6 +8,7 @@ use rustls::{CertificateError, OtherError};
 use x509_parser::time::ASN1Time;
 
 use super::Unreadable;
+use crate::issuer::Notice;
 
 /// Why a certificate is refused.
 ///
@@ -28,9 +29,9 @@ pub enum Refusal {
     /// Its issuer is neither a root nor among the intermediates.
     #[error("certificate of {certificate} is signed by an unknown authority, {issuer}")]
     UnknownAuthority { certificate: String, issuer: String },
-    /// It is not trusted, and comes with the proof that its cluster has replaced this one.
-    #[error("the certificate is from a cluster that has replaced this one")]
-    Replaced,
+    /// It is not trusted, and comes with the proof that its cluster has replaced one with a trusted authority.
+    #[error("the certificate is from a restored cluster, which has a new authority")]
+    Restored { notices: Vec<Notice> },
     /// It is self-signed and not among the trusted certificates.
     #[error("certificate of {certificate} is self-signed and not trusted")]
     SelfSigned { certificate: String },
@@ -120,7 +121,7 @@ impl From<Refusal> for rustls::Error {
             Refusal::UnknownAuthority { .. }
             | Refusal::SelfSigned { .. }
             | Refusal::OtherKey { .. }
-            | Refusal::Replaced => CertificateError::UnknownIssuer,
+            | Refusal::Restored { .. } => CertificateError::UnknownIssuer,
             Refusal::Purpose { .. } => CertificateError::InvalidPurpose,
             Refusal::Extension { .. } => CertificateError::UnhandledCriticalExtension,
             Refusal::Host { .. } => CertificateError::NotValidForName,

@@ -40,6 +40,8 @@ pub struct LocalMember {
     pub removed: tokio::sync::watch::Sender<std::collections::BTreeSet<MemberId>>,
     /// A member whose host belongs to the cluster that has replaced this one.
     pub replaced: tokio::sync::watch::Sender<Option<Member>>,
+    /// The id of a member of each cluster whose place this one is meant to take.
+    pub predecessors: Vec<u64>,
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
     /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
@@ -104,6 +106,11 @@ impl Local for LocalMember {
         if let Some(member) = self.view().roster().get(id).filter(|member| member.has_run()) {
             self.replaced.send_replace(Some(member.clone()));
         }
+    }
+
+    fn predecessors(&self) -> &[u64] {
+        // A restored cluster that does not serve must not stop the old one.
+        if self.status.load().leader == MemberId::NONE { &[] } else { &self.predecessors }
     }
 
     fn has_run(&self, url: &str, me: Member) {
@@ -342,6 +349,7 @@ mod tests {
             received: Arc::default(),
             removed: tokio::sync::watch::Sender::default(),
             replaced: tokio::sync::watch::Sender::default(),
+            predecessors: Vec::new(),
             has_run: tokio::sync::watch::channel(None).0,
             history: AtStart::default(),
             status: Arc::default(),

@@ -293,6 +293,7 @@ impl Wiring {
             fatal: self.fatal.clone(),
             removed: self.removed.clone(),
             replaced: self.replaced.clone(),
+            predecessors: syntax::token::replaced_members(&self.options.settings.restore_token),
             has_run: self.has_run.clone(),
             parts: AtomicU64::new(0),
             received: Arc::default(),

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use testkit::{damage, until};
 
 /// Changes of the membership otherwise wait for five or ten seconds.
-const NO_RECONFIG_DELAYS: &str = "strict-reconfig-check: false\nauto-rejoin-interval: 0s\n";
+pub(super) const NO_RECONFIG_DELAYS: &str = "strict-reconfig-check: false\nauto-rejoin-interval: 0s\n";
 
 pub(super) async fn start(title: &str, count: usize) -> Setup {
     let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], "").await;

@@ -1,9 +1,9 @@
 //! Replicas in generated folders, and members whose cluster was replaced. `install/apply/sites.rs` has the hosts.
 
-use super::members::{join, start};
-use super::{Setup, plan_member};
+use super::members::{NO_RECONFIG_DELAYS, join, start};
+use super::{Setup, mint, plan_member, released};
 use std::fs;
-use testkit::until;
+use testkit::{Member, until};
 
 fn read(setup: &Setup, file: &str) -> String {
     fs::read_to_string(setup.path(&format!("cluster/{file}"))).expect("a file").trim().to_owned()
@@ -51,7 +51,52 @@ async fn the_folders_record_the_roles_and_an_application_keeps_the_replica_that_
 
 #[tokio::test]
 async fn a_member_stops_for_good_when_it_meets_the_cluster_that_has_replaced_its_own() {
-    let mut setup = start("setup-replaced", 1).await;
+    let meeting = async |setup: &Setup| {
+        let has_met = async || setup.admin("etcdctl doctor || true").await.contains("unknown authority").then_some(());
+        until("the old voter has met it", has_met).await;
+    };
+    expect_replacement(start("setup-replaced", 1).await, meeting).await;
+}
+
+/// A restore keeps the peer authority of these folders. An adopted cluster without the key keeps its own too.
+#[tokio::test]
+async fn a_member_also_stops_if_it_trusts_the_certificates_of_its_successor() {
+    let mut setup = released::plan("released").await;
+    mint::client(&setup.path("hosts/m1"), "root", &setup.pair("cluster/admin"));
+    setup.configure(0, NO_RECONFIG_DELAYS);
+    setup.start_all().await;
+
+    let meeting = async |setup: &Setup| drop(setup.cluster.members[0].logged("due to cluster ID mismatch").await);
+    let mut setup = expect_replacement(setup, meeting).await;
+
+    // After a rotation, it no longer trusts them.
+    setup.cluster.crash_all();
+    setup.page.run(". new/admin/env; etcdutl cluster rotate --force; etcdutl cluster rotate --finish --force").await;
+    setup.page.run("for name in m2 m3; do cp new/$name/authority/* hosts/$name/authority; done").await;
+    setup.cluster.members.iter_mut().for_each(Member::start);
+    assert!(setup.cluster.members[0].ended().await.status.success());
+    assert!(setup.cluster.members[0].data.join("member/replaced").exists());
+}
+
+#[tokio::test]
+async fn a_restore_replaces_only_the_cluster_of_the_old_folders_and_its_predecessors() {
+    let setup = start("setup-copied", 1).await;
+    setup.admin("etcdctl snapshot save s.db").await;
+    let restore = "etcdutl cluster restore s.db --yes --output";
+    setup.admin(&format!("{restore} own; {restore} rehearsed --rehearsal m1=127.0.0.2")).await;
+    setup.admin(&format!("etcdutl cluster init --output test m1=127.0.0.2; {restore} copied --admin test/admin")).await;
+
+    setup.admin(&format!("{restore} again --admin own/admin")).await;
+
+    let marks = ["own", "rehearsed", "copied", "again"].map(|folder| {
+        let settings = fs::read_to_string(setup.path(&format!("{folder}/m1/etcd.yaml"))).expect("the settings");
+        settings.matches("-replaces-").count()
+    });
+    assert_eq!(marks, [1, 0, 0, 2]);
+}
+
+/// `meeting` waits until the old voter has reached a member of the new cluster.
+async fn expect_replacement(mut setup: Setup, meeting: impl AsyncFn(&Setup)) -> Setup {
     add(&mut setup, "--replica").await;
     setup.admin("etcdctl put key value; etcdctl snapshot save s.db").await;
 
@@ -64,8 +109,7 @@ async fn a_member_stops_for_good_when_it_meets_the_cluster_that_has_replaced_its
 
     // Half of it replaces nothing.
     setup.cluster.members[1].start();
-    let has_met = async || setup.admin("etcdctl doctor || true").await.contains("unknown authority").then_some(());
-    until("the old voter has met it", has_met).await;
+    meeting(&setup).await;
     setup.admin("etcdctl put key later").await;
     setup.cluster.members[2].start();
 
@@ -85,4 +129,5 @@ async fn a_member_stops_for_good_when_it_meets_the_cluster_that_has_replaced_its
     old.start();
     let get = async || setup.try_as("admin", "etcdctl get key").await.ok();
     assert_eq!(until("the old cluster serves again", get).await, "key\nlater\n");
+    setup
 }
