@@ -26,6 +26,7 @@ const ARCHIVE_JOB: &str = "main-etcd-archive";
 const PROMETHEUS_PORT: u16 = 6;
 const TLS_PORT: u16 = 7;
 const ARCHIVE_PORT: u16 = 8;
+const REPLICA_PORT: u16 = 9;
 
 #[test]
 fn promtool_accepts_the_rules_and_their_tests() {
@@ -72,7 +73,13 @@ async fn alerts_follow_the_state_of_a_cluster() {
     let prometheus = Prometheus::start(&cluster, &[archiver_address(&cluster)]).await;
     let load = Load::start(&cluster).await;
 
-    // A healthy cluster has no alert, although the rules have data. Only a raised alarm has a series.
+    // Only a replica has a series for its lag. This one never starts.
+    let urls = vec![format!("http://127.0.0.1:{}", cluster.ports.port(REPLICA_PORT))];
+    let add = async || cluster.client().member_add_as_replica(urls.clone()).await.ok();
+    let replica = until("a replica is added", add).await.member.expect("the new member").id;
+    prometheus.expect_alerts(&["EtcdReplicaBehind"]).await;
+
+    // All rules have data, but only a raised alarm has a series.
     for rule in prometheus.rules().await {
         for selector in selectors(text(&rule["query"])) {
             if !selector.starts_with("etcd_debugging_server_alarms{") {
@@ -81,6 +88,8 @@ async fn alerts_follow_the_state_of_a_cluster() {
         }
     }
     prometheus.expect_data("rate(etcd_server_proposals_committed_total[1m]) > 0").await;
+
+    cluster.client().member_remove(replica).await.expect("the replica is removed");
     prometheus.expect_alerts(&[]).await;
     load.stop().await;
 
