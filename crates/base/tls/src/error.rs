@@ -1,7 +1,7 @@
 //! Handshake errors. The messages name the cause and the side that must fix it. They begin with the words of Go and
 //! etcd, because runbooks search for those.
 
-use crate::issuer::Notice;
+use crate::notice::Notice;
 use crate::verify::Refusal;
 use rustls::{AlertDescription, PeerMisbehaved};
 use std::error::Error;

@@ -11,7 +11,6 @@ mod rotation;
 mod signing;
 
 pub use hosts::{HostIssuer, LOOPBACK, host_name, is_below};
-pub use notice::Notice;
 pub(crate) use notice::notices;
 pub(crate) use parameters::{authority_parameters, leaf_parameters};
 pub use rotation::{authority_ids, issue_time, only_certificates};

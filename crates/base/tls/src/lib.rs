@@ -21,6 +21,7 @@ mod identity;
 mod issuer;
 mod key_block;
 mod ledger;
+mod notice;
 mod pem;
 mod presented;
 mod protocol;
@@ -42,11 +43,12 @@ pub use hello::{DIAGNOSIS, offers_only_http2};
 pub use holder::{Holder, HolderKind, Remote};
 pub use identity::{Expiry, Pair};
 pub use issuer::{
-    HostIssuer, ISSUED_LIFETIMES, Issued, Issuer, LOOPBACK, Notice, Subject, authority_ids, host_name, is_below,
-    issue_time, only_certificates,
+    HostIssuer, ISSUED_LIFETIMES, Issued, Issuer, LOOPBACK, Subject, authority_ids, host_name, is_below, issue_time,
+    only_certificates,
 };
 pub use key_block::KeyBlock;
 pub use ledger::{HOLDER_ROLE, LEDGER_FILE, Ledger};
+pub use notice::Notice;
 pub use presented::Presented;
 pub use protocol::{Protocol, Version};
 pub use register::Register;

@@ -4,6 +4,7 @@
 //! key is discarded, so it gives no access in either direction.
 
 use super::{AUTHORITY_LIFETIME, Issuer, generated_name, issued_at, leaf_parameters, unix_time};
+use crate::notice::Notice;
 use crate::setup_error::SetupError;
 use crate::verify::{self, CertificateInfo, Roots, Usage};
 use rcgen::KeyPair;
@@ -12,37 +13,6 @@ use std::time::SystemTime;
 
 /// Each replacement passes the earlier notices on. All of them are sent in each handshake.
 const NOTICES_MAX: usize = 8;
-
-/// What a notice says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Notice {
-    /// The cluster of its signer is replaced. That must be a generated authority, because another may serve several.
-    OwnCluster,
-    /// The cluster of the member with this id is replaced.
-    ClusterOf(u64),
-}
-
-impl Notice {
-    /// The member whose cluster it concerns, unless it concerns all that trust its signer.
-    pub fn member(self) -> Option<u64> {
-        if let Notice::ClusterOf(id) = self { Some(id) } else { None }
-    }
-
-    /// No host or application can have such a name, because it has spaces and does not begin with `member`.
-    fn name(self) -> String {
-        match self {
-            Notice::OwnCluster => "this cluster is replaced".to_owned(),
-            Notice::ClusterOf(id) => format!("cluster of {id:x} is replaced"),
-        }
-    }
-
-    fn of(certificate: &CertificateDer<'_>) -> Option<Notice> {
-        match CertificateInfo::of(certificate).ok()?.common_name.strip_suffix(" is replaced")? {
-            "this cluster" => Some(Notice::OwnCluster),
-            other => u64::from_str_radix(other.strip_prefix("cluster of ")?, 16).ok().map(Notice::ClusterOf),
-        }
-    }
-}
 
 impl Issuer {
     /// Lets its certificates show that it has replaced the cluster of the `old` authorities, and those that they had
@@ -94,8 +64,12 @@ impl Issuer {
     }
 }
 
+fn notice_in(certificate: &CertificateDer<'_>) -> Option<Notice> {
+    Notice::parse(&CertificateInfo::of(certificate).ok()?.common_name)
+}
+
 pub(super) fn is_notice(certificate: &CertificateDer<'_>) -> bool {
-    Notice::of(certificate).is_some()
+    notice_in(certificate).is_some()
 }
 
 /// The notices among these certificates that one of the `roots` has signed. The issuer of a host does not count. Nor
@@ -107,6 +81,6 @@ pub(crate) fn notices(certificates: &[CertificateDer<'_>], roots: &Roots) -> Vec
         matches!(path.as_deref(), Ok([_, root]) if may_sign(root))
     };
 
-    let all = certificates.iter().filter_map(|certificate| Some((certificate, Notice::of(certificate)?)));
+    let all = certificates.iter().filter_map(|certificate| Some((certificate, notice_in(certificate)?)));
     all.take(NOTICES_MAX).filter(is_signed).map(|(_, notice)| notice).collect()
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::notice::Notice;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 

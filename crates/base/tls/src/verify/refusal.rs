@@ -8,7 +8,7 @@ use rustls::{CertificateError, OtherError};
 use x509_parser::time::ASN1Time;
 
 use super::Unreadable;
-use crate::issuer::Notice;
+use crate::notice::Notice;
 
 /// Why a certificate is refused.
 ///
